@@ -44,7 +44,7 @@
 //     their work log.
 //   - Faults: kinds.go says which a run can make, schedule.go plans the random ones, and inject.go begins and ends them.
 //   - Scenarios: scenario.go lists them, choice.go picks some, play.go plays one, and table.go all. Their scripts are
-//     in scripts.go, and consist of the steps in steps.go, lease.go and progress.go.
+//     in scripts.go, and consist of the steps in steps.go, lease.go, progress.go and release.go.
 //   - The sweep: solo.go finds the places, interrupt.go and failure.go play one, and sweeper.go all.
 //   - Results: result.go has the verdict, cause.go leaves each bug in one row, story.go explains it, and keep.go saves
 //     the evidence.

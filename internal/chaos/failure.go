@@ -23,8 +23,9 @@ import (
 
 // failure is how and where the request of a place fails.
 type failure struct {
-	way     sweep.Way
-	isOnAll bool // else on one of the servers that get the request
+	way           sweep.Way
+	isOnAll       bool // else on one of the servers that get the request
+	isWithinLease bool // a rival gets its chance to acquire first
 }
 
 // ways has each way's fault for the story, and its words for the row.
@@ -39,12 +40,19 @@ var ways = map[sweep.Way]struct {
 
 // failuresAt returns all failures that a place can have, from the mildest on.
 func failuresAt(place sweep.Place) (failures []failure) {
-	for _, isOnAll := range []bool{false, true} {
+	isAcquire := place.Operation == sweep.Acquire
+	if place.IsOnSeveralServers() {
 		for way := range sweep.Way(len(ways)) {
-			if isOnAll || place.IsOnSeveralServers() {
-				failures = append(failures, failure{way, isOnAll})
-			}
+			failures = append(failures, failure{way: way})
 		}
+	}
+	for way := range sweep.Way(len(ways)) {
+		failures = append(failures, failure{way: way, isOnAll: true, isWithinLease: isAcquire})
+	}
+
+	// Only a lock that is free can be granted without its client's knowing.
+	if isAcquire {
+		failures = append(failures, failure{way: sweep.LosesReply, isOnAll: true})
 	}
 	return failures
 }
@@ -65,7 +73,7 @@ func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.
 
 	failing := s.prepareFailure(ctx, i)
 	bringAbout := s.failBesideWaiter
-	if i.meetsALease() {
+	if i.failure.isWithinLease {
 		bringAbout = s.failWithinLease
 	}
 	if err := bringAbout(ctx, i, failing); err != nil {
@@ -81,7 +89,7 @@ func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.
 	}
 	failing.end()
 
-	if err := s.awaitWork(ctx, i.place.Operation); err != nil {
+	if err := s.awaitWork(ctx); err != nil {
 		return err
 	}
 	if !s.hasCompetedBy(struck+s.ttl/2, waiters) {
@@ -217,7 +225,7 @@ func (s *scenarioPlay) hasCompetedBy(due time.Duration, waiters *lockkeys.Listen
 
 // awaitWork watches until some copy works after the failure has ended, and for a while longer, since a retry that gets
 // through at last may do harm too.
-func (s *scenarioPlay) awaitWork(ctx context.Context, failed sweep.Operation) error {
+func (s *scenarioPlay) awaitWork(ctx context.Context) error {
 	since := s.now()
 	isAtWork := func() bool {
 		return slices.ContainsFunc(s.holds, func(h worklog.Hold) bool { return h.Proven > since })
@@ -229,8 +237,9 @@ func (s *scenarioPlay) awaitWork(ctx context.Context, failed sweep.Operation) er
 		return s.watchFor(ctx, s.ttl/5)
 	}
 
-	if failed == sweep.Release && !s.hasNext() {
-		return s.explainStandstill(ctx, releaseFailed)
+	// The swept client stays alive, since a watchdog that it has left on may be what keeps the key.
+	if !s.hasRival() {
+		return s.explainStandstill(ctx, requestFailed)
 	}
 	s.targetLastHold()
 	return s.explainStandstill(ctx, died)

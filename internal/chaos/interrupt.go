@@ -40,10 +40,7 @@ type interruption struct {
 }
 
 // meetsALease reports whether the swept client goes on from its place while a rival holds the lock.
-func (i interruption) meetsALease() bool {
-	failsToAcquire := i.fate == fails && i.place.Operation == sweep.Acquire && i.failure.isOnAll
-	return i.fate == wakesWithin || failsToAcquire
-}
+func (i interruption) meetsALease() bool { return i.fate == wakesWithin || i.failure.isWithinLease }
 
 // script returns the script for all attempts at the play.
 func (i interruption) script() script {
@@ -100,9 +97,6 @@ func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f fault.Fa
 	}
 	return s.wakeAfterLease(ctx, wake)
 }
-
-// gates returns the gate for each proxy of a client.
-type gates = func(server int) faultproxy.Gate
 
 // runTo starts the swept client, and returns when it has come to the place. lift delivers what is held back there.
 func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string, more ...gates) (lift func(), err error) {

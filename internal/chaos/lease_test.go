@@ -84,21 +84,14 @@ func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	require.Equal(t, "repeat", endingOf(refused.checkRefusal(0)))
 }
 
-func TestLostReply_HitsOneRequestForTheLockAndLaterAll(t *testing.T) {
-	losesAll := false
-	gate := loseReplies(lockkeys.Keys{{Name: "job"}}, func() bool { return losesAll })
-	areLost := func(requests ...string) (lost []bool) {
-		for _, request := range requests {
-			_, loss := gate.Fail(t.Context(), []byte(request))
-			lost = append(lost, loss == faultproxy.ReplyLost)
-		}
-		return lost
+func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
+	gate := loseReplies(lockkeys.Keys{{Name: "job"}}, 1)
+	var passed []bool
+	for _, request := range []string{"ping", "set job", "set job"} {
+		_, loss := gate.Fail(t.Context(), []byte(request))
+		passed = append(passed, loss == faultproxy.NoLoss)
 	}
-
-	require.Equal(t, []bool{false, true, false}, areLost("ping", "set job", "set job"))
-
-	losesAll = true
-	require.Equal(t, []bool{false, true, true}, areLost("ping", "set job", "set job"))
+	require.Equal(t, []bool{true, false, true}, passed)
 }
 
 func TestKeysAreDeletedInAnyDatabase(t *testing.T) {

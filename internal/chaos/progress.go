@@ -20,18 +20,23 @@ import (
 // the rule is "never free".
 //
 // How long a waiter has waited is no evidence, since the machine may be busy. The evidence is a request for the lock that
-// led to no hold, a key that is overdue, and a hold once the test has deleted that key.
+// led to no hold, a key that is overdue, and a hold once the test has deleted that key. release.go finds the first two after a
+// release.
 
-// fewTTLs is how many TTLs a key may outlast its holder. It leaves room for a renewal that adds to what is left.
-const fewTTLs = 5
+// A key may outlast its holder by a few TTLs, which leaves room for a renewal that adds to what is left, and by a minute, for
+// one that sets a fixed TTL.
+const (
+	fewTTLs  = 5
+	fixedTTL = time.Minute
+)
 
-// holdEnd is how the last hold has ended.
-type holdEnd int
+// holdEnd is what came before a standstill, in the words of its violation. %s is the client.
+type holdEnd string
 
 const (
-	died           holdEnd = iota // or the holder is still there, and is killed first
-	releaseFailed                 // the release did not get through, so the key has to expire
-	releaseRefused                // the servers have run the release, and deleted nothing
+	died           holdEnd = "%s died"                // or it is still there, and is killed first
+	requestFailed  holdEnd = "a request of %s failed" // it has stopped working, and its key has to expire
+	releaseRefused holdEnd = "the servers refused the release of %s"
 )
 
 // acquiredTTLs has, by name, the TTL that an undisturbed acquire gives each of its keys. A key without one is not in it.
@@ -65,9 +70,7 @@ func (st standstill) overdue() lockkeys.Keys { return st.after.Where(st.isOverdu
 
 func (st standstill) isOverdue(k lockkeys.Key) bool {
 	switch {
-	case st.end == releaseRefused:
-		return st.before.Has(k)
-	case st.outlastsItsTTLs(k), st.acquired.hasLostItsTTL(k):
+	case st.end == releaseRefused, st.betraysItsAcquire(k):
 		return true
 	case st.runsDown(k), st.hasTime: // the lock's expiry may be in that value
 		return false
@@ -77,11 +80,16 @@ func (st standstill) isOverdue(k lockkeys.Key) bool {
 	return k.HasTTL() || len(st.expiring()) == 0
 }
 
+// betraysItsAcquire reports whether one reading shows that a key will stay far longer than the acquire has promised.
+func (st standstill) betraysItsAcquire(k lockkeys.Key) bool {
+	return st.outlastsItsTTLs(k) || st.acquired.hasLostItsTTL(k)
+}
+
 // outlastsItsTTLs reports whether a key's TTL runs for much longer than the acquire's. A lock may have a fixed long TTL, so
 // a key whose acquire was not seen has no limit.
 func (st standstill) outlastsItsTTLs(k lockkeys.Key) bool {
 	ttl, isKnown := st.acquired[k.Name]
-	return isKnown && k.Expires > st.since+fewTTLs*max(ttl, st.ttl)
+	return isKnown && k.Expires > st.since+max(fewTTLs*ttl, fewTTLs*st.ttl, fixedTTL)
 }
 
 // runsDown reports whether a key has a TTL that nobody has set again during the watch.
@@ -97,16 +105,12 @@ func (st standstill) expiring() lockkeys.Keys { return st.after.Where(st.runsDow
 // isSettled reports whether no key that may expire by right has just done so, or will before a time. The acquire after such
 // an expiry would be taken for the proof.
 func (st standstill) isSettled(until time.Duration) bool {
-	if st.end == releaseRefused { // whatever expires now, the waiter has been refused after the release
-		return true
-	}
-
 	soonest := st.expiring().Where(func(k lockkeys.Key) bool { return !st.outlastsItsTTLs(k) }).FirstExpiry()
 	isNear := soonest != 0 && soonest < until
 	return !isNear && len(st.after) == len(st.before)
 }
 
-// demandProgress applies the rule to the keys that the target hold has left. It returns nil if it has no evidence.
+// demandProgress applies the rule to the keys that a death or a failed request has left. It returns nil if it has no evidence.
 func (s *scenarioPlay) demandProgress(ctx context.Context, end holdEnd, keys lockkeys.Keys) error {
 	// A careful lock keeps a quarantine after a server's restart or loss of keys, and its end would be taken for the proof.
 	mayQuarantine := s.r.c.scenario.restarts || s.r.c.scenario.losesKeys
@@ -129,7 +133,11 @@ func (s *scenarioPlay) demandProgress(ctx context.Context, end holdEnd, keys loc
 	if err != nil || len(st.overdue()) == 0 {
 		return err
 	}
+	return s.proveNeverFree(ctx, st)
+}
 
+// proveNeverFree deletes the overdue keys, and reports the violation if the lock is then acquired.
+func (s *scenarioPlay) proveNeverFree(ctx context.Context, st standstill) error {
 	blockedUntil := s.now()
 	isAcquired, err := s.freeLock(ctx, st.overdue())
 	if err != nil {
@@ -166,21 +174,25 @@ func (s *scenarioPlay) watchKeys(ctx context.Context, st standstill) (standstill
 
 	waiters := s.r.keys.Listen(ctx, st.before, false)
 	defer waiters.Close()
-	if err := s.awaitAsking(ctx, waiters, st.before, func() bool {
-		// After a release one refused request is enough, and the keys would not last for a whole watch.
-		isRefused := st.end == releaseRefused && waiters.HeardAt() != 0 && s.now() > waiters.HeardAt()+s.ttl/20
-		return isRefused || s.hasRival() || s.now() > end
-	}); err != nil {
+	isOver := func() bool { return s.hasRival() || s.now() > end }
+	if err := s.awaitAsking(ctx, waiters, st.before, func() bool { return waiters.HeardAt() != 0 || isOver() }); err != nil {
 		return standstill{}, err
 	}
 
 	// The listener is closed now, or it would take the reads below for a rival's.
 	waiters.Close()
+
+	// The keys are read often, since one that expires and is set anew would look like one that is renewed.
+	for isLast := false; !isLast; isLast = isOver() {
+		if err := s.watchFor(ctx, s.ttl/10); err != nil {
+			return standstill{}, err
+		}
+		st.after = s.r.keys.ReadAgain(ctx, st.after).Lasting(st.after, s.now())
+	}
 	if waiters.HeardAt() == 0 || s.r.workLog.size() != logged {
 		return standstill{}, nil
 	}
 
-	st.after = s.r.keys.ReadAgain(ctx, st.before)
 	st.hasTime = slices.ContainsFunc(st.after, func(k lockkeys.Key) bool { return !k.HasTTL() && s.r.keys.MayStoreTime(ctx, k) })
 	return st, nil
 }
@@ -222,15 +234,14 @@ func (s *scenarioPlay) describeStandstill(st standstill, until time.Duration) st
 		}
 	}
 
-	ending := map[holdEnd]string{died: "%s died", releaseFailed: "the release of %s failed", releaseRefused: "the servers refused the release of %s"}
-	return fmt.Sprintf(ending[st.end]+", and nobody acquired %q for %.0f s, until the test deleted %s",
+	return fmt.Sprintf(string(st.end)+", and nobody acquired %q for %.1f s, until the test deleted %s",
 		s.target.Client, s.target.Lock, (until - s.target.Proven).Seconds(), strings.Join(parts, ", and "))
 }
 
 func (st standstill) whyOverdue(k lockkeys.Key, now time.Duration) string {
 	switch {
 	case st.end == releaseRefused:
-		return "which the release had left as it was"
+		return "which still had its value"
 	case !k.HasTTL():
 		return "which had no TTL"
 	case st.outlastsItsTTLs(k):

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
-	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
 // This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go, failure.go).
@@ -37,40 +37,6 @@ func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
 	}
 	return err
-}
-
-// watchRelease waits for the end of the target hold. If the servers refuse its release, the rule of progress applies.
-func (s *scenarioPlay) watchRelease(ctx context.Context) error {
-	if s.r.c.bypassesProxies() { // no request can be read
-		return nil
-	}
-
-	keys := s.r.keys.Scan(ctx, s.target.Lock).OfLock(s.target.Lock, s.latestExpiry())
-	isRefused := false
-	err := s.await(ctx, func() bool {
-		// A release follows the last line, so the requests need no reading while the holder logs.
-		silence := s.now() - s.target.Last
-		isRefused = silence > raceWindow && !s.hasNext() && s.hasRefusedRelease(keys)
-		return isRefused || s.hasNext() || s.isEndless() || silence > s.ttl
-	})
-	if err != nil || !isRefused {
-		return err
-	}
-	return s.demandProgress(ctx, releaseRefused, keys)
-}
-
-// hasRefusedRelease reports whether the holder's release was refused on every server that has one of its keys.
-func (s *scenarioPlay) hasRefusedRelease(keys lockkeys.Keys) bool {
-	var ofAll []sweep.Request
-	for _, recorder := range s.requests {
-		ofAll = append(ofAll, recorder.Requests()...)
-	}
-	ofHolder := sweep.Recording{
-		Lock: s.target.Lock, Keys: keys.Names(), Requests: s.requests[s.holder()].Requests(), First: s.target.First, Last: s.target.Last,
-	}
-
-	refused := keys.Where(func(k lockkeys.Key) bool { return ofHolder.HasRefusedRelease(k.Member, ofAll) })
-	return len(keys) > 0 && len(refused) == len(keys)
 }
 
 // hinderHolder keeps the holder from renewing until a rival has the lock.
@@ -113,7 +79,7 @@ func (s *scenarioPlay) killHolder(ctx context.Context, f fault.Fault) error {
 	return s.killRenewedHolder(ctx, f)
 }
 
-// killRenewedHolder lets the rival renew its lease. If that gives a key too long a TTL, the rival is killed too.
+// killRenewedHolder lets the rival renew its lease. If that gives a key too long a TTL, or none, the rival is killed too.
 func (s *scenarioPlay) killRenewedHolder(ctx context.Context, f fault.Fault) error {
 	rival, _ := s.rival()
 	if err := s.watchFor(ctx, rival.First+s.ttl-s.now()); err != nil {
@@ -122,7 +88,7 @@ func (s *scenarioPlay) killRenewedHolder(ctx context.Context, f fault.Fault) err
 
 	keys := s.r.keys.Scan(ctx, s.target.Lock)
 	afterDeath := standstill{since: s.now(), ttl: s.ttl, acquired: s.acquired}
-	if !slices.ContainsFunc(keys, afterDeath.outlastsItsTTLs) {
+	if !slices.ContainsFunc(keys, afterDeath.betraysItsAcquire) {
 		return nil
 	}
 
@@ -186,42 +152,37 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 	// These scenarios have two clients, so the waiter is the one that does not hold the lock.
 	f.Client = 1 - s.holder()
 	var end func()
-	removeGates := func() {}
+	var ofLock lockkeys.Keys
 	if err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
 		s.endSetupFault()
 		end = s.inject(ctx, f)
+		ofLock = keys
 		if f.Kind == fault.LoseReply {
-			from := s.now() + s.r.c.validity()/4
-			losesAll := func() bool { return s.now() > from }
-			removeGates = s.addGates(f.Client, func(int) faultproxy.Gate { return loseReplies(keys, losesAll) })
+			s.addGates(f.Client, func(int) faultproxy.Gate { return loseReplies(keys, 1) })
 		}
 	}); err != nil {
 		return err
 	}
-	removeGates()
-	end()
 
-	// A waiter that gives up after errors has done nothing wrong, but the handover needs a rival.
-	if s.r.clients.current(f.Client).hasEnded() {
-		if _, err := s.r.clients.start(f.Client); err != nil {
-			return err
-		}
+	end()
+	if err := s.watchHandover(ctx); err != nil || f.Kind != fault.LoseReply {
+		return err
 	}
-	return s.watchHandover(ctx)
+
+	// The client's retries hide a single loss, so the next waiter loses all replies. That comes last, and only a violation
+	// counts, since a correct program may exit after so many errors, or leave a queue full of its tickets.
+	f.Client = s.holder()
+	s.inject(ctx, f)
+	s.addGates(f.Client, func(int) faultproxy.Gate { return loseReplies(ofLock, math.MaxInt64) })
+	return s.watchFor(ctx, s.ttl/2)
 }
 
-// loseReplies returns a gate that loses the replies to requests for the keys, and not those to health checks: at first a
-// single one, so that a retry succeeds, and later all. Unlike the sweep it needs no recording, so it also serves on a managed
-// primary, on a user's servers and with TLS.
-func loseReplies(keys lockkeys.Keys, losesAll func() bool) faultproxy.Gate {
-	var hasLostOne atomic.Bool
+// loseReplies returns a gate that loses the replies to so many requests for the keys, and not those to health checks. Unlike
+// the sweep it needs no recording, so it also serves on a managed primary, on a user's servers and with TLS.
+func loseReplies(keys lockkeys.Keys, most int64) faultproxy.Gate {
+	var asked atomic.Int64
 	return faultproxy.Gate{Fail: func(_ context.Context, request []byte) ([]byte, faultproxy.Loss) {
-		if !keys.MayBeNamedBy(request) {
-			return request, faultproxy.NoLoss
-		}
-
-		isFirst := !hasLostOne.Swap(true)
-		if isFirst || losesAll() {
+		if keys.MayBeNamedBy(request) && asked.Add(1) <= most {
 			return request, faultproxy.ReplyLost
 		}
 		return request, faultproxy.NoLoss

@@ -125,19 +125,15 @@ func (s *scenarioPlay) allowExit(client int) {
 	s.mayExit = append(s.mayExit, s.r.clients.allowExit(client))
 }
 
-// addGates gives each proxy of a client the gate for its server, until the play ends or remove is called.
-func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gate) (remove func()) {
-	var removers []func()
+// gates returns the gate for each proxy of a client.
+type gates = func(server int) faultproxy.Gate
+
+// addGates gives each proxy of a client the gate for its server, until the play ends.
+func (s *scenarioPlay) addGates(client int, gate gates) {
 	for i, m := range s.r.testbed.Members {
 		g := gate(i)
-		m.Proxies.OnSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { removers = append(removers, p.AddGate(g)) })
+		m.Proxies.OnSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.deferEnd(p.AddGate(g)) })
 	}
-
-	return s.deferEnd(func() {
-		for _, remove := range removers {
-			remove()
-		}
-	})
 }
 
 // injectAtHolder makes the fault of the scenario, at the holder.

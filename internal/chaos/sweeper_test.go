@@ -82,8 +82,13 @@ func TestSweep_CountsWithoutAPlaceIfItsRecordingsWereDisturbed(t *testing.T) {
 }
 
 func TestSweep_FailsARequestInEachWayOnOneServerAndOnAll(t *testing.T) {
-	onAll := []failure{{sweep.LosesRequest, true}, {sweep.LosesReply, true}, {sweep.GetsError, true}}
-	onOne := []failure{{sweep.LosesRequest, false}, {sweep.LosesReply, false}, {sweep.GetsError, false}}
+	onOne := []failure{{way: sweep.LosesRequest}, {way: sweep.LosesReply}, {way: sweep.GetsError}}
+	onAll := []failure{
+		{way: sweep.LosesRequest, isOnAll: true, isWithinLease: true},
+		{way: sweep.LosesReply, isOnAll: true, isWithinLease: true},
+		{way: sweep.GetsError, isOnAll: true, isWithinLease: true},
+		{way: sweep.LosesReply, isOnAll: true},
+	}
 
 	for servers, want := range map[int][]failure{1: onAll, 3: slices.Concat(onOne, onAll)} {
 		recording := sweep.Recording{Lock: "job", First: time.Second, FirstKey: func(wire.Command) int { return 1 }}

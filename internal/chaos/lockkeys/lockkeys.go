@@ -49,6 +49,15 @@ func (keys Keys) OfLock(lock string, end time.Duration) Keys {
 		Preferring(Key.HasTTL)
 }
 
+// Lasting returns the keys that cannot have expired between an earlier reading and now.
+func (keys Keys) Lasting(earlier Keys, now time.Duration) Keys {
+	return keys.Where(func(k Key) bool {
+		return slices.ContainsFunc(earlier, func(e Key) bool { return e.IsSameKey(k) && !e.hasExpiredBy(now) })
+	})
+}
+
+func (k Key) hasExpiredBy(now time.Duration) bool { return k.HasTTL() && k.Expires <= now }
+
 // Names returns the name of each key, also if another member has the same.
 func (keys Keys) Names() (names []string) {
 	for _, k := range keys {

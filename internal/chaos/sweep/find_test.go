@@ -12,7 +12,7 @@ import (
 )
 
 // recordingOf reads events between commas: "-" is a line of the first hold, "=" one of the second, and all else a request
-// to each server. "+" joins the commands of a pipeline, a final "?" is an error, and a final "!" another refusal. The
+// to each server. "+" joins the commands of a pipeline, a final "?" is an error, and a final "!" another negative answer. The
 // keys are "job" and "other".
 func recordingOf(events string, servers ...int) Recording {
 	r := Recording{Lock: "job", Keys: []string{"job"}, FirstKey: func(c wire.Command) int {
@@ -34,7 +34,10 @@ func recordingOf(events string, servers ...int) Recording {
 		default:
 			event, failed := strings.CutSuffix(event, "?")
 			event, refused := strings.CutSuffix(event, "!")
-			request := Request{At: at, Logged: logged, Failed: failed, Refused: failed || refused}
+			request := Request{At: at, Logged: logged, Failed: failed, Answer: Positive}
+			if failed || refused {
+				request.Answer = Negative
+			}
 			for command := range strings.SplitSeq(event, "+") {
 				request.Commands = append(request.Commands, strings.Fields(command))
 			}

@@ -21,8 +21,18 @@ type Request struct {
 	At       time.Duration // later than every line that was logged before it, and earlier than all others
 	Logged   int64         // the size of the work log by then
 	Failed   bool          // its only command got an error, as a script does that the server does not know yet
-	Refused  bool          // its only command got an error, nil, or a number below 1
+	Answer   Answer        // to its only command
 }
+
+// Answer is the gist of a reply.
+type Answer int
+
+// The answers.
+const (
+	Unknown  Answer = iota // none has come yet, or it is one of several
+	Negative               // an error, nil, or a number below 1
+	Positive
+)
 
 // Recorder takes down the requests of one copy. Its methods are safe for concurrent use.
 type Recorder struct {
@@ -64,21 +74,26 @@ func (r *Recorder) addRequest(conn *recordedConnection, server int, chunk []byte
 	r.requests = append(r.requests, Request{Server: server, Commands: commands, At: at, Logged: logged})
 }
 
-// refusal matches the start of a reply that says that nothing was done.
-var refusal = regexp.MustCompile(`^(-|_|#f|\$-1|:0\r|:-)`)
+var negativeReply = regexp.MustCompile(`^(-|_|#f|\$-1|:0\r|:-)`)
 
-// addReply notes whether a request has failed or was refused. Replies are not parsed, so this works only while a single
-// command awaits one. An overlooked error only makes the sweep try one place more, and an overlooked refusal accuses nobody.
+// addReply notes the answer to a request. Replies are not parsed, so this works only while a single
+// command awaits one. An overlooked error only makes the sweep try one place more, and an unknown answer accuses nobody.
 func (r *Recorder) addReply(conn *recordedConnection, chunk []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if len(conn.unanswered) == 1 {
-		request := &r.requests[conn.unanswered[0]]
-		request.Failed = len(request.Commands) == 1 && chunk[0] == '-'
-		request.Refused = len(request.Commands) == 1 && refusal.Match(chunk)
-	}
+	unanswered := conn.unanswered
 	conn.unanswered = nil
+	if len(unanswered) != 1 || len(r.requests[unanswered[0]].Commands) != 1 {
+		return
+	}
+
+	request := &r.requests[unanswered[0]]
+	request.Failed = chunk[0] == '-'
+	request.Answer = Positive
+	if negativeReply.Match(chunk) {
+		request.Answer = Negative
+	}
 }
 
 // Requests returns what was recorded so far, in order.

@@ -21,45 +21,66 @@ var (
 	keepingScript = regexp.MustCompile(`(?i)call\s*\(\s*['"](p?expire(at)?|p?setex|set)['"]`)
 )
 
-// HasRefusedRelease reports whether the copy has asked a server to delete the lock after its hold, was refused, and has
-// gone on to its next acquire. So no part of the release is still to come, however slow the machine is. others are the
-// requests of other copies, which may have sent a script's text.
+// HasRefusedRelease reports whether the copy has asked a server in vain to delete the lock after its hold, and has gone on
+// to its next acquire, while that server has granted the lock to nobody. So no part of the release is still to come, and no
+// new holder is merely slow to log. others are the requests of the other copies.
 func (r Recording) HasRefusedRelease(server int, others []Request) bool {
 	deletes := deletersIn(slices.Concat(r.Requests, others))
-	known := make(map[string]Operation) // the actions of the acquire and of the work
-	isRefused := false
+	own := r.actionsAt(server, r.Requests)
+	grant, isRefused := r.readRelease(own, deletes)
 
-	for _, request := range r.Requests {
-		named := slices.IndexFunc(request.Commands, r.namesLock)
-		if request.Server != server || named < 0 {
-			continue
-		}
-		action := actionOf(request.Commands[named])
+	// Locks differ in whether 0 or nil means success, so a grant is known by the answer that began this hold.
+	mayBeGrant := func(a action) bool {
+		isLikeGrant := a.Answer == grant.Answer || a.Answer == Unknown || grant.Answer == Unknown
+		return a.At > r.First && a.name == grant.name && isLikeGrant
+	}
+	return isRefused && !slices.ContainsFunc(slices.Concat(own, r.actionsAt(server, others)), mayBeGrant)
+}
 
-		// A quorum lock cleans up after each refused acquire, with the same request as it releases with.
-		isCleanUp := deletes(action) && request.Refused
-		switch operation := r.operationOf(request); {
-		case operation == Acquire && isCleanUp:
-		case operation == Acquire:
-			known[action] = Acquire
-		case known[action] == Acquire && operation == Release:
-			return isRefused
-		case known[action] != "":
-		case operation == Renewal:
-			known[action] = Renewal
-		case deletes(action):
-			isRefused = request.Refused // the last counts, since a script may be sent again after NOSCRIPT
+// action is a request that names the lock.
+type action struct {
+	Request
+	name string // the hash of its script, or else its command
+}
+
+func (r Recording) actionsAt(server int, requests []Request) (actions []action) {
+	for _, request := range requests {
+		if named := slices.IndexFunc(request.Commands, r.namesLock); named >= 0 && request.Server == server {
+			actions = append(actions, action{request, actionName(request.Commands[named])})
 		}
 	}
-	return false
+	return actions
+}
+
+// readRelease returns the last action of the acquire, and whether a refused release lies between the hold and the next acquire.
+func (r Recording) readRelease(actions []action, deletes func(name string) bool) (grant action, isRefused bool) {
+	known := make(map[string]Operation) // the actions of the acquire and of the work
+	for _, a := range actions {
+		// A quorum lock cleans up after each refused acquire, with the same request as it releases with.
+		isCleanUp := deletes(a.name) && a.Answer == Negative
+
+		switch operation := r.operationOf(a.Request); {
+		case operation == Acquire && isCleanUp:
+		case operation == Acquire:
+			known[a.name] = Acquire
+			grant = a
+		case known[a.name] == Acquire && operation == Release:
+			return grant, isRefused
+		case known[a.name] != "":
+		case operation == Renewal:
+			known[a.name] = Renewal
+		case deletes(a.name):
+			isRefused = a.Answer == Negative // the last counts, since a script may be sent again after NOSCRIPT
+		}
+	}
+	return grant, false
 }
 
 func (r Recording) namesLock(c wire.Command) bool {
 	return mentions(c, r.Lock) || slices.ContainsFunc(c, func(word string) bool { return slices.Contains(r.Keys, word) })
 }
 
-// actionOf returns the hash of the script that a command runs, or else its name.
-func actionOf(c wire.Command) string {
+func actionName(c wire.Command) string {
 	name := strings.ToLower(c[0])
 	if strings.HasPrefix(name, "eval") && len(c) > 1 {
 		return hashOf(c[1])
@@ -68,10 +89,10 @@ func actionOf(c wire.Command) string {
 }
 
 // deletersIn returns whether an action is there to delete a key. The requests have the texts of the scripts.
-func deletersIn(requests []Request) (deletes func(action string) bool) {
+func deletersIn(requests []Request) (deletes func(name string) bool) {
 	scripts := make(map[string]bool)
 	for _, script := range scriptsIn(requests) {
 		scripts[hashOf(script)] = deletingScript.MatchString(script) && !keepingScript.MatchString(script)
 	}
-	return func(action string) bool { return scripts[action] || deletingCommand.MatchString(action) }
+	return func(name string) bool { return scripts[name] || deletingCommand.MatchString(name) }
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 )
 
 // ifMine is a script that can delete, and byHash a request for it.
@@ -27,6 +29,8 @@ func TestRefusedRelease_IsToldFromAKeyThatIsKeptOnPurpose(t *testing.T) {
 		"an earlier clean-up":                 {"set job!, FREE!, set job, -, -, FREE!, set job!", true},
 		"a release that works":                {"set job, -, -, FREE, set job", false},
 		"a release that works after NOSCRIPT": {"set job, -, -, HASH?, FREE, set job", false},
+		"a release whose 0 means success":     {"set job, -, -, FREE!, set job", false},
+		"an acquire whose nil means success":  {"eval take 1 job!, -, -, FREE!, eval take 1 job", true},
 		"a release that is not over":          {"set job, -, -, FREE!", false},
 		"no release":                          {"set job, -, -, set job!, set job!", false},
 		"no release, but a clean-up":          {"set job, -, -, set job!, FREE!, set job!", false},
@@ -51,6 +55,15 @@ func TestRefusedRelease_NeedsTheTextOfItsScript(t *testing.T) {
 	require.True(t, recording.HasRefusedRelease(0, ofRival))
 }
 
+func TestRefusedRelease_IsNoneIfARivalMayHaveTheLock(t *testing.T) {
+	recording := recordingOf("set job, -, -, del job!, set job!", 0)
+	for answer, isRefused := range map[Answer]bool{Negative: true, Positive: false, Unknown: false} {
+		ofRival := []Request{{At: recording.Last, Commands: []wire.Command{{"set", "job"}}, Answer: answer}}
+
+		require.Equal(t, isRefused, recording.HasRefusedRelease(0, ofRival), answer)
+	}
+}
+
 func TestRefusedRelease_RestsOnTheReply(t *testing.T) {
 	for reply, isRefused := range map[string]bool{
 		":0\r\n": true, ":-1\r\n": true, "$-1\r\n": true, "_\r\n": true, "#f\r\n": true, "-ERR\r\n": true,
@@ -61,7 +74,7 @@ func TestRefusedRelease_RestsOnTheReply(t *testing.T) {
 
 			send(t, recorder.Gate(0), "del job", reply)
 
-			require.Equal(t, isRefused, recorder.Requests()[0].Refused, reply)
+			require.Equal(t, isRefused, recorder.Requests()[0].Answer == Negative, reply)
 		})
 	}
 }

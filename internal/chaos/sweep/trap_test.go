@@ -100,7 +100,7 @@ func TestARecorderNotesWhichRequestsFailed(t *testing.T) {
 		recorder := &Recorder{Stamp: func() (time.Duration, int64) { return time.Second, 7 }}
 		send(t, recorder.Gate(1), "evalsha h 1 job", "-NOSCRIPT")
 		send(t, recorder.Gate(1), "eval a 1 job", ":1")
-		require.Equal(t, "[{1 [[evalsha h 1 job]] 1s 7 true true} {1 [[eval a 1 job]] 1s 7 false false}]", fmt.Sprint(recorder.Requests()))
+		require.Equal(t, "[{1 [[evalsha h 1 job]] 1s 7 true 1} {1 [[eval a 1 job]] 1s 7 false 2}]", fmt.Sprint(recorder.Requests()))
 		require.Empty(t, recorder.connections.open)
 	})
 }
