@@ -118,12 +118,6 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "crash", "", "CHAOS_TTL=600", showsNothing, "no other client acquired"},
 		{"1", "lost-reply", "blocks", "", passes, ""},
 		{"1", "eviction", "blocks", "", twoHolders, ""},
-		{"3", "fail-renewal", "cleans-up", "", twoHolders, "on one server"},
-		{"1", "fail-acquire", "fail-open retries", "", twoHolders, "at the SET"},
-		{"1", "fail-release", "", "", passes, "at the EVAL"},
-		{"1", "crash", "seconds", "", judge.RuleNeverFree, ""},
-		{"1", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
-		{"1", "long-work", "keeps", "", passes, ""},
 	})
 }
 
@@ -144,16 +138,6 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
 		{"1", "stall-acquire", "setnx-expire", "", showsNothing, "did not come free"},
-		{"1", "fail-acquire", "setnx-expire", "", judge.RuleNeverFree, "at the PEXPIRE"},
-		{"1", "fail-release", "renews-on", "", judge.RuleNeverFree, "at the EVAL"},
-		{"3", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
-		{"3", "crash", "seconds", "", judge.RuleNeverFree, ""},
-		{"3", "long-work", "keeps", "", passes, ""},
-		{"1", "long-work", "cools-down", "", passes, ""},
-		{"1", "crash", "adds", "", passes, ""},
-		{"1", "lost-reply", "exits retries", "", passes, ""},
-		{"1", "fail-acquire", "exits", "", passes, "at the SET"},
-		{"1", "fail-renewal", "", isIdle, showsNothing, "no other client"},
 	}
 
 	// Each bug gets a control: the same lock without the bug must pass the same scenario.
@@ -174,10 +158,6 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"1", "late-reply", "elapsed", "patient"},
 		{"1", "lost-reply", "fail-open"},
 		{"1", "lost-reply", "lost-reply"},
-		{"1", "lost-reply", "fail-open", "retries"},
-		{"3", "fail-acquire", "del-on-error", "retries"},
-		{"3", "fail-renewal", "cleans-up", "retries"},
-		{"1", "fail-renewal", "ignore-error"},
 	} {
 		servers, scenario, bug, habit := c[0], c[1], c[2], c[3]
 		trials = append(trials, trial{servers, scenario, bug + " " + habit, "", twoHolders, ""})
@@ -187,6 +167,65 @@ func TestClassicBugsAreFound(t *testing.T) {
 	}
 
 	playTrials(t, "10s", trials)
+}
+
+// TestErrorPaths_AreTried plays a bug for each kind of failure and of standstill. The campaigns below have the variants.
+func TestErrorPaths_AreTried(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "4s", []trial{
+		{"3", "fail-renewal", "cleans-up", "", twoHolders, "on one server"},
+		{"1", "fail-acquire", "fail-open retries", "", twoHolders, "at the SET"},
+		{"1", "fail-release", "", "", passes, "at the EVAL"},
+		{"1", "crash", "seconds", "", judge.RuleNeverFree, ""},
+		{"1", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
+		{"1", "long-work", "keeps", "", passes, "outlasted its hold"},
+	})
+}
+
+// TestErrorPaths_BugsAreFound checks the rows of docs/design/chaos.md in which a request fails, and their controls.
+//
+//gotest:campaign
+func TestErrorPaths_BugsAreFound(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "10s", []trial{
+		{"1", "lost-reply", "fail-open retries", "", twoHolders, ""},
+		{"1", "fail-acquire", "del-on-error retries", "", twoHolders, "at the SET"},
+		{"1", "fail-acquire", "setnx-expire", "", judge.RuleNeverFree, "at the PEXPIRE"},
+		{"1", "fail-acquire", "early-watchdog", "", judge.RuleNeverFree, "the reply was lost"},
+		{"3", "fail-renewal", "cleans-up retries", "", twoHolders, "on one server"},
+		{"1", "fail-renewal", "ignore-error", "", twoHolders, "at the EVAL"},
+		{"1", "fail-release", "renews-on", "", judge.RuleNeverFree, "at the EVAL"},
+
+		{"1", "lost-reply", "exits retries", "", passes, ""},
+		{"1", "fail-acquire", "exits", "", passes, "at the SET"},
+		{"3", "fail-renewal", "retries", "", passes, "at the EVAL"},
+		{"1", "fail-renewal", "", isIdle, showsNothing, "no other client"},
+	})
+}
+
+// TestProgress_BugsAreToldFromHabits checks the rule of progress against locks that block by mistake, and on purpose.
+//
+//gotest:campaign
+func TestProgress_BugsAreToldFromHabits(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "10s", []trial{
+		{"3", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
+		{"3", "crash", "seconds", "", judge.RuleNeverFree, ""},
+		{"1", "crash", "drops-ttl", "", judge.RuleNeverFree, ""},
+
+		{"1", "long-work", "cools-down", "", passes, ""},
+		{"1", "long-work", "silent host-token prepares", "", passes, ""},
+		{"1", "crash", "adds", "", passes, ""},
+	})
 }
 
 // TestADefaultRunReportsEachBugOnce checks that a bug which fails many scenarios is blamed on only one of them.

@@ -16,14 +16,15 @@ import (
 // traits are what the arguments of the program "homemade" switch on. Without any, it is a correct plain Redlock.
 var traits = []string{
 	// Bugs of the acquire.
-	"setnx-expire",  // it is SETNX and then PEXPIRE
-	"exists-set",    // it is EXISTS and then SET
-	"host-token",    // all copies have one token
-	"process-token", // all threads of a copy have one token
-	"fail-open",     // an error counts as a vote
-	"lost-reply",    // after an error, any key counts as a vote
-	"always-expire", // a refused one sets the TTL too
-	"del-on-error",  // after an error it deletes the key, whoever has it
+	"setnx-expire",   // it is SETNX and then PEXPIRE
+	"exists-set",     // it is EXISTS and then SET
+	"host-token",     // all copies have one token
+	"process-token",  // all threads of a copy have one token
+	"fail-open",      // an error counts as a vote
+	"lost-reply",     // after an error, any key counts as a vote
+	"always-expire",  // a refused one sets the TTL too
+	"del-on-error",   // after an error it deletes the key, whoever has it
+	"early-watchdog", // after an error the key, if it was set, is renewed for ever
 	// Bugs of counting.
 	"half",      // half of the servers are a quorum
 	"reachable", // a majority of those that answer are a quorum
@@ -38,6 +39,7 @@ var traits = []string{
 	"ignore-error", // an error counts as a renewal
 	"cleans-up",    // after one server's error it releases everywhere, and still counts the votes
 	"seconds",      // it gives milliseconds to EXPIRE
+	"drops-ttl",    // it sets the value again, without a TTL
 	// Bugs of the release.
 	"plain-del",   // it does not compare the token
 	"get-del",     // it is GET and then DEL
@@ -58,6 +60,8 @@ var traits = []string{
 	"keeps",      // there is no release, so the key stays until it expires
 	"cools-down", // the release leaves the key for a third of the TTL
 	"exits",      // the process ends if no server answers its acquire
+	"silent",     // its release script returns nothing
+	"prepares",   // a fifth of the TTL passes between the grant and the work
 }
 
 const (
@@ -65,8 +69,10 @@ const (
 	renewScript    = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2])"
 	retakeScript   = "redis.call('set', KEYS[1], ARGV[1], 'NX') " + renewScript
 	secondsScript  = ifMine + "return redis.call('expire', KEYS[1], ARGV[2])"
+	dropScript     = ifMine + "redis.call('set', KEYS[1], ARGV[1]) return 1"
+	silentScript   = "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end"
 	addScript      = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2] + redis.call('pttl', KEYS[1]))"
-	coolDownScript = ifMine + "if ARGV[2] == '0' then redis.call('del', KEYS[1]) else redis.call('pexpire', KEYS[1], ARGV[2]) end return 1"
+	coolDownScript = ifMine + "if ARGV[2] == '0' then redis.call('del', KEYS[1]) else redis.call('pexpire', KEYS[1], ARGV[2]) end"
 	releaseScript  = ifMine + "return redis.call('del', KEYS[1])"
 )
 
@@ -133,6 +139,9 @@ func (h *homemade) holdOnce() (held bool, err error) {
 	if last.failed == len(h.servers) && h.has("exits") {
 		log.Fatal("no server answers")
 	}
+	if last.failed > 0 && h.has("early-watchdog") {
+		go h.renewForEver(token)
+	}
 	if last.yes > 0 && !h.has("keeps") {
 		defer h.giveBack(token)
 	}
@@ -141,6 +150,9 @@ func (h *homemade) holdOnce() (held bool, err error) {
 			h.awaitRelease()
 		}
 		return false, nil
+	}
+	if h.has("prepares") {
+		time.Sleep(h.ttl / 5)
 	}
 	return true, h.work(func() error {
 		for time.Since(last.at) > h.ttl/3 && !h.has("no-renew") {
@@ -162,15 +174,15 @@ func (h *homemade) holdOnce() (held bool, err error) {
 
 // giveBack releases on all servers.
 func (h *homemade) giveBack(token string) {
-	if released := h.ask(h.release, token); released.failed == 0 || !h.has("renews-on") {
-		return
+	if released := h.ask(h.release, token); released.failed > 0 && h.has("renews-on") {
+		go h.renewForEver(token)
 	}
+}
 
-	go func() {
-		for range time.Tick(h.ttl / 4) {
-			h.ask(h.renew, token)
-		}
-	}()
+func (h *homemade) renewForEver(token string) {
+	for range time.Tick(h.ttl / 4) {
+		h.ask(h.renew, token)
+	}
 }
 
 // awaitRelease sends nothing until the first server's key is released or expires.
@@ -266,7 +278,7 @@ func (h *homemade) owns(ctx context.Context, server *redis.Client, token string)
 }
 
 func (h *homemade) renew(ctx context.Context, server *redis.Client, token string) (bool, error) {
-	for trait, script := range map[string]string{"retake": retakeScript, "seconds": secondsScript, "adds": addScript} {
+	for trait, script := range map[string]string{"retake": retakeScript, "seconds": secondsScript, "adds": addScript, "drops-ttl": dropScript} {
 		if h.has(trait) {
 			return server.Eval(ctx, script, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
 		}
@@ -290,6 +302,9 @@ func (h *homemade) release(ctx context.Context, server *redis.Client, token stri
 	}
 	if h.has("cools-down") {
 		return server.Eval(ctx, coolDownScript, []string{h.key()}, token, (h.ttl / 3).Milliseconds()).Bool()
+	}
+	if h.has("silent") {
+		return server.Eval(ctx, silentScript, []string{h.key()}, token).Bool()
 	}
 	if h.has("wrong-token") {
 		token = "another"
