@@ -25,7 +25,7 @@ func requireChaosTranscript(t *testing.T, lines, exitCode string) {
 
 	out := sh(t, withRedlock(t), "", command+" 2>/dev/null; echo exit $?", "TMPDIR="+t.TempDir())
 
-	varying := regexp.MustCompile(`\w+…#\w+|…|\b[NM]\b|[\d.]+| +`)
+	varying := regexp.MustCompile(`\w+…#\w+|…|[\d.]+| +`)
 	for line := range strings.Lines(shown) {
 		require.Contains(t, varying.ReplaceAllString(out, ""), varying.ReplaceAllString(line, ""), out)
 	}
