@@ -14,6 +14,10 @@ import (
 // Otherwise it may be kept on purpose, and gets a footnote.
 func (s *scenarioPlay) watchRelease(ctx context.Context) error {
 	keys := s.r.keys.Scan(ctx, s.target.Lock).OfLock(s.target.Lock, s.latestExpiry())
+	if len(keys) == 0 {
+		s.note = "no key of the lock could be read, so its release was not checked"
+		return nil
+	}
 
 	// On the servers that the holder has not won, a waiter's keys come and go.
 	if err := s.watchFor(ctx, s.ttl/10); err != nil {

@@ -147,7 +147,7 @@ func (r Recording) formOf(request Request) (f form, hasKey bool) {
 }
 
 func (r Recording) isOfLock(request Request) bool {
-	return slices.ContainsFunc(slices.Concat(request.Commands...), func(word string) bool { return slices.Contains(r.Keys, word) })
+	return slices.ContainsFunc(request.Commands, r.namesKey)
 }
 
 // serversWith returns how many servers got a request of the form f.

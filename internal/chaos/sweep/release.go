@@ -27,58 +27,103 @@ var (
 func (r Recording) HasRefusedRelease(server int, others []Request) bool {
 	deletes := deletersIn(slices.Concat(r.Requests, others))
 	own := r.actionsAt(server, r.Requests)
-	grant, isRefused := r.readRelease(own, deletes)
 
-	// Locks differ in whether 0 or nil means success, so a grant is known by the answer that began this hold.
-	mayBeGrant := func(a action) bool {
-		isLikeGrant := a.Answer == grant.Answer || a.Answer == Unknown || grant.Answer == Unknown
-		return a.At > r.First && a.name == grant.name && isLikeGrant
+	// A quorum lock cleans up after each refused acquire, with the same request as it releases with.
+	acquire := make(map[string]Answer)
+	for _, a := range own {
+		isCleanUp := deletes(a.name) && a.Answer == Negative
+		if r.operationOf(a.Request) == Acquire && !isCleanUp {
+			acquire[a.name] = a.Answer
+		}
 	}
-	return isRefused && !slices.ContainsFunc(slices.Concat(own, r.actionsAt(server, others)), mayBeGrant)
+
+	all := slices.Concat(own, r.actionsAt(server, others))
+	return r.isReleaseRefused(own, acquire, deletes) && r.areAcquiresRefused(all, acquire)
 }
 
 // action is a request that names the lock.
 type action struct {
 	Request
-	name string // the hash of its script, or else its command
+	command wire.Command // the first that names it
+	name    string       // the hash of that command's script, or else its name
 }
 
 func (r Recording) actionsAt(server int, requests []Request) (actions []action) {
 	for _, request := range requests {
 		if named := slices.IndexFunc(request.Commands, r.namesLock); named >= 0 && request.Server == server {
-			actions = append(actions, action{request, actionName(request.Commands[named])})
+			command := request.Commands[named]
+			actions = append(actions, action{request, command, actionName(command)})
 		}
 	}
 	return actions
 }
 
-// readRelease returns the last action of the acquire, and whether a refused release lies between the hold and the next acquire.
-func (r Recording) readRelease(actions []action, deletes func(name string) bool) (grant action, isRefused bool) {
-	known := make(map[string]Operation) // the actions of the acquire and of the work
-	for _, a := range actions {
-		// A quorum lock cleans up after each refused acquire, with the same request as it releases with.
-		isCleanUp := deletes(a.name) && a.Answer == Negative
+// isReleaseRefused reports whether a deletion of the lock was refused between the hold and the copy's next acquire.
+func (r Recording) isReleaseRefused(own []action, acquire map[string]Answer, deletes func(name string) bool) bool {
+	ofWork := make(map[string]bool)
+	var deletion action // the last, since a script may be sent again after NOSCRIPT
+	hasDoneMore := false
 
+	for _, a := range own {
+		_, isOfAcquire := acquire[a.name]
 		switch operation := r.operationOf(a.Request); {
-		case operation == Acquire && isCleanUp:
 		case operation == Acquire:
-			known[a.name] = Acquire
-			grant = a
-		case known[a.name] == Acquire && operation == Release:
-			return grant, isRefused
-		case known[a.name] != "":
 		case operation == Renewal:
-			known[a.name] = Renewal
-		case deletes(a.name):
-			isRefused = a.Answer == Negative // the last counts, since a script may be sent again after NOSCRIPT
+			ofWork[a.name] = true
+		case isOfAcquire:
+			// A deletion of another key is a release with the wrong key only if nothing else can have been meant.
+			isOnlyGuess := !hasDoneMore && !r.namesSideKey(deletion.command)
+			isRelease := r.namesKey(deletion.command) || isOnlyGuess
+			return isRelease && deletion.Answer == Negative
+		case deletes(a.name) && !ofWork[a.name]:
+			deletion = a
+		default:
+			hasDoneMore = true
 		}
 	}
-	return grant, false
+	return false
 }
 
-func (r Recording) namesLock(c wire.Command) bool {
-	return mentions(c, r.Lock) || slices.ContainsFunc(c, func(word string) bool { return slices.Contains(r.Keys, word) })
+// areAcquiresRefused reports whether some acquire was refused after the hold, and none can have been granted. Locks differ in
+// whether 0 or nil means success, so a grant is known by the answers that began this hold.
+func (r Recording) areAcquiresRefused(all []action, acquire map[string]Answer) bool {
+	// What a waiter is told in the first half of the hold is no grant, even if the holder was told the same, as by a counter.
+	midway := (r.First + r.Last) / 2
+	isToldToWaiters := func(a action) bool {
+		return slices.ContainsFunc(all, func(b action) bool {
+			isWhileHeld := b.At > r.First && b.At < midway
+			return isWhileHeld && b.name == a.name && b.Answer == a.Answer
+		})
+	}
+
+	hasRefusal := false
+	for _, a := range all {
+		granted, isOfAcquire := acquire[a.name]
+		switch {
+		case !isOfAcquire || a.At < midway:
+		case a.Answer == Unknown || granted == Unknown:
+			return false
+		case a.Answer != granted:
+			hasRefusal = hasRefusal || a.At > r.Last
+		case !isToldToWaiters(a):
+			return false
+		}
+	}
+	return hasRefusal
 }
+
+func (r Recording) namesKey(c wire.Command) bool {
+	return slices.ContainsFunc(c, func(word string) bool { return slices.Contains(r.Keys, word) })
+}
+
+// namesSideKey reports whether a command has a word such as job:waiters, which begins with a key of the lock.
+func (r Recording) namesSideKey(c wire.Command) bool {
+	return slices.ContainsFunc(c, func(word string) bool {
+		return slices.ContainsFunc(r.Keys, func(key string) bool { return strings.HasPrefix(word, key) })
+	})
+}
+
+func (r Recording) namesLock(c wire.Command) bool { return mentions(c, r.Lock) || r.namesKey(c) }
 
 func actionName(c wire.Command) string {
 	name := strings.ToLower(c[0])
