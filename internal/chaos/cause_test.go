@@ -53,6 +53,7 @@ func TestABugIsReportedInTheSimplestScenario(t *testing.T) {
 		"pause, minority-waiter":                                         "pause: bug; minority-waiter: bug",
 		"late-grant, stall-acquire":                                      "late-grant: repeat stall-acquire; stall-acquire: bug",
 		"long-work never free, crash never free":                         "long-work: repeat crash; crash: bug",
+		"crash-acquire never free, fail-acquire never free":              "crash-acquire: bug; fail-acquire: repeat crash-acquire",
 		"long-work, lost-reply":                                          "long-work: bug; lost-reply: bug", // which is named
 	} {
 		rows := failedIn(failures)

@@ -40,12 +40,14 @@ var ways = map[sweep.Way]struct {
 
 // failuresAt returns all failures that a place can have, from the mildest on.
 func failuresAt(place sweep.Place) (failures []failure) {
-	isAcquire := place.Operation == sweep.Acquire
+	// Where one server gets the request, that one is all of them.
 	if place.IsOnSeveralServers() {
 		for way := range sweep.Way(len(ways)) {
 			failures = append(failures, failure{way: way})
 		}
 	}
+
+	isAcquire := place.Operation == sweep.Acquire
 	for way := range sweep.Way(len(ways)) {
 		failures = append(failures, failure{way: way, isOnAll: true, isWithinLease: isAcquire})
 	}

@@ -70,7 +70,7 @@ func (st standstill) overdue() lockkeys.Keys { return st.after.Where(st.isOverdu
 
 func (st standstill) isOverdue(k lockkeys.Key) bool {
 	switch {
-	case st.end == releaseRefused, st.betraysItsAcquire(k):
+	case st.end == releaseRefused, st.exceedsAcquiredTTL(k):
 		return true
 	case st.runsDown(k), st.hasTime: // the lock's expiry may be in that value
 		return false
@@ -80,8 +80,8 @@ func (st standstill) isOverdue(k lockkeys.Key) bool {
 	return k.HasTTL() || len(st.expiring()) == 0
 }
 
-// betraysItsAcquire reports whether one reading shows that a key will stay far longer than the acquire has promised.
-func (st standstill) betraysItsAcquire(k lockkeys.Key) bool {
+// exceedsAcquiredTTL reports whether one reading shows that a key will stay far longer than the acquire has promised.
+func (st standstill) exceedsAcquiredTTL(k lockkeys.Key) bool {
 	return st.outlastsItsTTLs(k) || st.acquired.hasLostItsTTL(k)
 }
 

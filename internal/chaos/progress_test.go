@@ -78,6 +78,12 @@ func TestProgress_NoKeyIsDeletedAroundAnExpiry(t *testing.T) {
 	require.False(t, st.isSettled(time.Second), "the rival may not have asked since")
 }
 
+func TestProgress_DoesNotWaitForTheExpiryOfAnOverdueKey(t *testing.T) {
+	st := unchanged(acquiredTTLs{"job": progressTTL}, keyUntil("job", 2*fixedTTL))
+
+	require.True(t, st.isSettled(3*fixedTTL))
+}
+
 func TestProgress_TheAcquiresTTLCountsFromTheFirstLine(t *testing.T) {
 	keys := lockkeys.Keys{keyUntil("job", 12*time.Second), keyUntil("job", 13*time.Second), keyUntil("counter", 0)}
 

@@ -88,7 +88,7 @@ func (s *scenarioPlay) killRenewedHolder(ctx context.Context, f fault.Fault) err
 
 	keys := s.r.keys.Scan(ctx, s.target.Lock)
 	afterDeath := standstill{since: s.now(), ttl: s.ttl, acquired: s.acquired}
-	if !slices.ContainsFunc(keys, afterDeath.betraysItsAcquire) {
+	if !slices.ContainsFunc(keys, afterDeath.exceedsAcquiredTTL) {
 		return nil
 	}
 

@@ -101,3 +101,12 @@ func TestSweep_FailsARequestInEachWayOnOneServerAndOnAll(t *testing.T) {
 		require.Equal(t, want, failuresAt(places[0]))
 	}
 }
+
+func TestSweep_TellsNoBugsApartByAFailureThatPassed(t *testing.T) {
+	passedThenViolated := [][]outcome{{{run: Result{Verdict: Clean}}}, {{run: Result{Verdict: Violated}}}}
+	row := Row{Places: new(sweep.Coverage)}
+
+	row.sumUp([]sweep.Place{{Moment: sweep.InFailure}, {Moment: sweep.InFailure}}, passedThenViolated)
+
+	require.False(t, row.passedEarlierRequest)
+}
