@@ -117,14 +117,17 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 	if ctx.Value(leading{e.l, e.name}) != nil {
 		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "already has a leader in this context, and a second one would share its fencing token; campaign with a separate context"}
 	}
+
 	// The first round does not wait, so that a misconfiguration is reported at once.
 	// No round waits for a quorum by itself: Run must see an outage, and campaigns through it anyway.
 	campaign := append(slices.Clone(e.opts), redlock.WithQuorumWait(0))
 	opts := append(slices.Clone(campaign), redlock.WithWait(0))
+
 	for {
 		t := term{e: e}
 		err := e.l.Do(ctx, e.name, func(ctx context.Context) error { return t.run(ctx, lead) }, opts...)
-		first := len(opts) > len(campaign)
+		first := len(opts) > len(campaign) // only the first round has WithWait(0)
+
 		switch {
 		case t.led && errors.Is(t.err, ErrDone):
 			var lost *redlock.LostError
@@ -155,6 +158,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		default:
 			return err
 		}
+
 		opts = campaign
 	}
 }
@@ -197,6 +201,7 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 	lease, _ := redlock.FromContext(ctx)
 	t.led = true
 	t.err = lead(context.WithValue(ctx, leading{t.e.l, t.e.name}, true), Term{Name: t.e.name, Fence: lease.Fence()})
+
 	switch {
 	case ctx.Err() != nil:
 		_ = errors.As(lease.Err(), &t.lost) // nil unless the lease was lost
@@ -215,9 +220,10 @@ func (t *term) onlyLost() bool { return t.lost != nil && t.onlyStopped() }
 // onlyStopped reports whether lead returned nil, or an error caused by the cancellation of its context.
 func (t *term) onlyStopped() bool {
 	var child *exec.ExitError
-	if errors.As(t.err, &child) && !child.Exited() {
+	if errors.As(t.err, &child) && !child.Exited() { // a signal killed it, as exec.CommandContext does
 		return true
 	}
+
 	return t.err == nil || errors.Is(t.err, context.Canceled) || errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum)
 }
 
@@ -242,6 +248,7 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 	if err != nil {
 		return Leader{}, err
 	}
+
 	out := Leader{Known: s.Known}
 	if s.Held {
 		out.ID, out.Label, out.TTL = fence.Lease(s.Token), s.Label, s.TTL
@@ -261,18 +268,21 @@ func (e *Election) Watch(ctx context.Context) iter.Seq2[Leader, error] {
 		var last Leader
 		for first := true; ; first = false {
 			now, err := e.Leader(ctx)
-			if ctx.Err() != nil {
+			if ctx.Err() != nil { // first, so that the end of ctx is not yielded as an error
 				return
 			}
 			if err != nil {
 				yield(Leader{}, err)
 				return
 			}
+
+			// The TTL changes with every poll, so it is not compared.
 			if first || now.Known != last.Known || now.ID != last.ID {
 				if !yield(now, nil) {
 					return
 				}
 			}
+
 			last = now
 			if !pause(ctx) {
 				return

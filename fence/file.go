@@ -35,11 +35,14 @@ func fenced(path string, n uint64, write func(target string) error) (err error) 
 	if err := Check(path, n); err != nil {
 		return err
 	}
+
 	target, numbers, err := enter(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, numbers.unlock()) }()
+
+	// The token is on the disk first, or a power cut could keep the data and then let a stale write replace it.
 	if err := numbers.raise(path, n); err != nil {
 		return err
 	}
@@ -54,10 +57,12 @@ func enter(path string) (target string, numbers numberFiles, err error) {
 		if err != nil {
 			break
 		}
+
 		numbers, err = lockNumbers(files)
 		if err != nil {
 			break
 		}
+
 		var now string
 		now, files, err = resolve(path)
 		if err == nil && now == target {
@@ -80,9 +85,11 @@ func resolve(path string) (target string, numbers []string, err error) {
 		numbers = append(numbers, filepath.Join(dir, filepath.Base(name)))
 		return err
 	}
+
 	if err := add(path + numberSuffix); err != nil {
 		return "", nil, err
 	}
+
 	target = path
 	for range linksMost {
 		to, err := os.Readlink(target)
@@ -94,6 +101,7 @@ func resolve(path string) (target string, numbers []string, err error) {
 			}
 			return target, numbers, err
 		}
+
 		if !filepath.IsAbs(to) {
 			dir, err := filepath.EvalSymlinks(filepath.Dir(target)) // or its .. would be another folder's
 			if err != nil {
@@ -112,11 +120,13 @@ func noNumber(target string) error {
 	if !ok {
 		return nil
 	}
+
 	f, err := os.Open(target)
 	if err != nil {
 		return nil // nothing is there to be lost, or the write will say so
 	}
 	defer f.Close()
+
 	if n, err := readNumber(f); err != nil || n == 0 {
 		return nil // another file that happens to be called so
 	}
@@ -128,11 +138,13 @@ func noNumber(target string) error {
 // target is replaced.
 func WriteFile(path string, n uint64, data []byte, perm os.FileMode) error {
 	return fenced(path, n, func(target string) (err error) {
+		// The temporary file is in the target's directory, since a rename cannot cross file systems.
 		dir := filepath.Dir(target)
 		tmp, err := os.CreateTemp(dir, filepath.Base(target)+".tmp*")
 		if err != nil {
 			return err
 		}
+
 		_, err = tmp.Write(data)
 		err = errors.Join(err, tmp.Chmod(perm), fsync(tmp), tmp.Close())
 		if err == nil {
@@ -142,6 +154,7 @@ func WriteFile(path string, n uint64, data []byte, perm os.FileMode) error {
 			_ = os.Remove(tmp.Name())
 			return err
 		}
-		return syncFolder(dir)
+
+		return syncFolder(dir) // or a power cut could undo the rename
 	})
 }

@@ -36,8 +36,10 @@ func (g *Gate) lock(key string) *entry {
 		e = &entry{}
 		g.m[key] = e
 	}
-	e.users++
+	e.users++ // keeps the entry in the map while the caller waits for it
 	g.mu.Unlock()
+
+	// The wait is outside g.mu, or a slow write would hold up every other key.
 	e.mu.Lock()
 	return e
 }
@@ -45,6 +47,7 @@ func (g *Gate) lock(key string) *entry {
 // unlock unlocks an entry, and drops it if it has no token and no waiters.
 func (g *Gate) unlock(key string, e *entry) {
 	e.mu.Unlock()
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e.users--
@@ -73,17 +76,22 @@ func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) erro
 	if err := Check(key, n); err != nil {
 		return err
 	}
+
 	e := g.lock(key)
 	defer g.unlock(key, e)
+
 	highest := e.highest.Load()
 	tie := n == highest && lease != "" && e.lease != "" && lease != e.lease
 	if n < highest || tie {
 		return &StaleError{Key: key, Fence: n, Highest: highest}
 	}
+
+	// A writer that names no lease must not erase the lease that has this token.
 	if n > highest || e.lease == "" {
 		e.lease = lease
 	}
 	e.highest.Store(n)
+
 	return write()
 }
 
@@ -93,7 +101,7 @@ func (g *Gate) Raise(key string, n uint64) {
 	e := g.lock(key)
 	defer g.unlock(key, e)
 	if n > e.highest.Load() {
-		e.lease = ""
+		e.lease = "" // it had the lower token
 		e.highest.Store(n)
 	}
 }

@@ -75,6 +75,7 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 	if as != nil && goesPast(as) {
 		as = nil
 	}
+
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch r.Method {
@@ -83,13 +84,16 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 				next.ServeHTTP(w, r)
 				return
 			}
+
 			n, lease, ok := credentials(w, r)
 			if !ok {
 				return
 			}
 			r = received(r)
+
 			gone := false
 			write := func() error {
+				// A client that gave up while its request waited for the gate no longer expects the write.
 				if err := r.Context().Err(); err != nil {
 					gone = true
 					return err
@@ -98,12 +102,14 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 				next.ServeHTTP(w, r)
 				return nil
 			}
+
 			var err error
 			if as != nil {
 				err = as.DoAs(key(r), n, lease, write)
 			} else {
 				err = gate.Do(key(r), n, write)
 			}
+
 			if gone {
 				http.Error(w, "fence: the request was cancelled while waiting for the gate; nothing was written", http.StatusServiceUnavailable)
 				return
@@ -120,11 +126,13 @@ func credentials(w http.ResponseWriter, r *http.Request) (n uint64, lease string
 		http.Error(w, "fence: the header "+Header+" is missing: send the lease's fencing token", http.StatusPreconditionRequired)
 		return 0, "", false
 	}
+
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		http.Error(w, "fence: the header "+Header+" is not a number from 1 to 2^53-1", http.StatusBadRequest)
 		return 0, "", false
 	}
+
 	lease = r.Header.Get(LeaseHeader)
 	if len(lease) > leaseMost {
 		http.Error(w, "fence: the header "+LeaseHeader+" is above 128 bytes: send the result of fence.Lease", http.StatusBadRequest)
@@ -142,6 +150,7 @@ func received(r *http.Request) *http.Request {
 	if r.Body == nil || r.ContentLength <= 0 || r.ContentLength > aheadMost {
 		return r
 	}
+
 	text, err := io.ReadAll(r.Body)
 	body := struct {
 		io.Reader
@@ -150,6 +159,8 @@ func received(r *http.Request) *http.Request {
 	if err != nil { // the handler gets the error if it reads that far
 		body.Reader = io.MultiReader(body.Reader, failed{err})
 	}
+
+	// A handler must not change its request, so the body goes into a copy.
 	r = r.WithContext(r.Context())
 	r.Body = body
 	return r
@@ -170,12 +181,14 @@ func refuse(w http.ResponseWriter, err error) {
 		if errors.As(err, &stale) {
 			highest = stale.Highest
 		}
-		w.Header().Del(PassedHeader)
+
+		w.Header().Del(PassedHeader) // a gate in front of this one may have set it
 		SetHeader(w.Header(), highest)
 		http.Error(w, fmt.Sprintf("fence: the fencing token is stale: %d was seen", highest), http.StatusPreconditionFailed) // the key may be a path of this server
 	case errors.Is(err, ErrNumber):
 		http.Error(w, ErrNumber.Error(), http.StatusBadRequest)
 	default:
+		// The error stays out of the response, since it may show the service's internals.
 		http.Error(w, "fence: the gate failed", http.StatusInternalServerError)
 	}
 }
@@ -190,6 +203,7 @@ func Response(resp *http.Response, key string, n uint64) error {
 	if resp.Header.Get(PassedHeader) != "" && resp.Header.Get(Header) == "" {
 		return nil // with a token, the 412 is from a second gate behind this one
 	}
+
 	highest, _ := strconv.ParseUint(resp.Header.Get(Header), 10, 64)
 	return &StaleError{Key: key, Fence: n, Highest: highest}
 }

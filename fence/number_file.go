@@ -40,6 +40,8 @@ func lockNumbers(names []string) (all numberFiles, err error) {
 			err = errors.Join(err, all.unlock())
 		}
 	}()
+
+	// A name that is there twice is locked once, or the caller would wait for itself.
 	for _, name := range slices.Compact(names) {
 		waiting := queue.lock(name)
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
@@ -47,8 +49,10 @@ func lockNumbers(names []string) (all numberFiles, err error) {
 			queue.unlock(name, waiting)
 			return all, err
 		}
+
 		one := &numberFile{File: f, waiting: waiting}
 		all = append(all, one)
+
 		if err := lock(f); err != nil {
 			return all, err
 		}
@@ -73,17 +77,20 @@ func (all numberFiles) unlock() error {
 // raise syncs n to disk, unless a higher token is there. An equal token is written again, because its earlier writer may
 // have failed before the sync, which leaves it only in the page cache.
 func (all numberFiles) raise(path string, n uint64) error {
+	// Every file is checked before any is written, so that a stale write changes nothing.
 	for _, f := range all {
 		if n < f.highest {
 			return &StaleError{Key: path, Fence: n, Highest: f.highest}
 		}
 	}
+
 	for _, f := range all {
 		if f.highest == 0 { // a new file's directory entry must be synced too
 			if err := syncFolder(filepath.Dir(f.Name())); err != nil {
 				return err
 			}
 		}
+
 		// Overwrite in place, at a fixed length: a rename would leave the flock on the old file.
 		if _, err := f.WriteAt(fmt.Appendf(nil, "%020d\n", n), 0); err != nil {
 			return err
@@ -111,8 +118,9 @@ func readNumber(f *os.File) (uint64, error) {
 	if err != nil || len(text) == 0 {
 		return 0, err
 	}
+
 	n, err := strconv.ParseUint(strings.TrimSuffix(string(text), "\n"), 10, 64)
-	if err != nil || len(text) != 21 {
+	if err != nil || len(text) != 21 { // raise writes 20 digits and a line feed
 		return 0, fmt.Errorf("fence: %s: %.40q is not a fencing token; "+
 			"replace it with a token at least as high as any holder's, as 20 digits", f.Name(), text)
 	}
@@ -129,6 +137,7 @@ func syncFolder(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	err = fsync(f)
 	if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOTSUP) {
 		err = nil

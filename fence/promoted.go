@@ -8,6 +8,7 @@ import (
 // goesPast reports whether a gate's DoAs bypasses its Do. That happens when a type embeds a [*Gate] and overrides Do,
 // for example to persist the token: the promoted DoAs does not call the overriding Do.
 func goesPast(gate LeaseDoer) bool {
+	// Search one depth of embedding at a time, as Go does when it selects a method.
 	types := []reflect.Type{reflect.TypeOf(gate)}
 	for len(types) > 0 {
 		var embedded []reflect.Type
@@ -18,6 +19,7 @@ func goesPast(gate LeaseDoer) bool {
 			}
 			a, b := declares(t)
 			do, doAs = do || a, doAs || b
+
 			if t.Kind() != reflect.Struct {
 				continue
 			}
@@ -27,6 +29,7 @@ func goesPast(gate LeaseDoer) bool {
 				}
 			}
 		}
+
 		if do || doAs { // of this depth; what is embedded deeper is hidden
 			return do && !doAs
 		}
@@ -43,6 +46,7 @@ func declares(t reflect.Type) (do, doAs bool) {
 		_, doAs = t.MethodByName("DoAs")
 		return do, doAs
 	}
+
 	for _, t := range []reflect.Type{t, reflect.PointerTo(t)} {
 		if m, ok := t.MethodByName("Do"); ok {
 			do = do || written(m)

@@ -67,6 +67,7 @@ func NewSQL(db *sql.DB, table string, p Placeholders) (*SQL, error) {
 	case p != Question && p != Dollar:
 		return nil, fmt.Errorf("fence: placeholders %d: must be Question or Dollar", int(p))
 	}
+
 	number := func(text string) string {
 		if p == Question {
 			return text
@@ -76,6 +77,7 @@ func NewSQL(db *sql.DB, table string, p Placeholders) (*SQL, error) {
 		}
 		return text
 	}
+
 	return &SQL{
 		db: db, table: table, question: p == Question,
 		// Only MySQL and MariaDB execute the text in /*! */.
@@ -130,11 +132,16 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 	if err := Check(key, n); err != nil {
 		return err
 	}
+
 	if err := s.try(ctx); err != nil {
 		return err
 	}
+
 	for try := 1; ; try++ {
 		again, err := s.once(ctx, key, n, write)
+
+		// The row is inserted outside a transaction, and with 0, which every token passes. If the INSERT fails, another
+		// holder may have been faster, so the next try decides.
 		if errors.Is(err, errNoRow) && try <= firstTries {
 			_, err = s.db.ExecContext(ctx, s.insert, key, 0)
 			if err == nil {
@@ -142,10 +149,14 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 			}
 			err = explainInsert(key, err)
 		}
+
 		var ended *endedError
 		if errors.As(err, &ended) { // part of the write may be committed without its token
+			// An empty write stores the token, so that no older holder can overwrite that part.
 			_, _ = s.once(ctx, key, n, func(context.Context, *sql.Tx) error { return nil })
 		}
+
+		// Only ctx limits the tries after a conflict, which means that another transaction has got ahead.
 		if !again || ctx.Err() != nil || try >= firstTries && !isConflict(err) {
 			return err
 		}
@@ -177,16 +188,20 @@ func (s *SQL) once(ctx context.Context, key string, n uint64, write func(context
 		return false, err
 	}
 	defer func() { _ = tx.Rollback() }() // of no effect once it is committed
+
 	again, err = s.pass(ctx, tx, key, n)
 	if err != nil {
 		return again || isConflict(err), err
 	}
 	s.sound.Store(true) // the table was there when it was tried out
+
+	// A savepoint ends with its transaction, so its release shows whether the database has ended that during write.
 	if s.marks.Load() {
 		if _, err := tx.ExecContext(ctx, "SAVEPOINT "+mark); err != nil {
 			return false, err
 		}
 	}
+
 	if err := write(ctx, tx); err != nil {
 		return false, err
 	}
@@ -198,6 +213,7 @@ func (s *SQL) once(ctx context.Context, key string, n uint64, write func(context
 			return false, err
 		}
 	}
+
 	err = tx.Commit()
 	if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil { // which of the two it names is a race in database/sql
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
@@ -219,6 +235,8 @@ func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again
 		if rows, err := changed(ctx, tx, s.update, int64(n), key, int64(n)); err != nil || rows > 0 {
 			return false, err
 		}
+
+		// No row has changed: the key is new, or has a higher token, or MySQL has not counted an equal one.
 		switch err := tx.QueryRowContext(ctx, s.query, key).Scan(&highest); {
 		case errors.Is(err, sql.ErrNoRows) && s.seeds.Load():
 			return true, errNoRow
@@ -233,6 +251,7 @@ func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again
 			return false, &StaleError{Key: key, Fence: n, Highest: uint64(highest)}
 		}
 	}
+
 	if uint64(highest) != n {
 		return false, &TableError{s.table, fmt.Sprintf("the token of %q stays %d, although %d was written; %s", key, highest, n, silent)}
 	}
@@ -267,6 +286,7 @@ func isConflict(err error) bool {
 	if errors.As(err, &state) {
 		return state.SQLState() == "40001" || state.SQLState() == "40P01"
 	}
+
 	if err == nil {
 		return false
 	}
@@ -295,10 +315,12 @@ func Exec(ctx context.Context, db Execer, key string, n uint64, update string, a
 	if err := Check(key, n); err != nil {
 		return err
 	}
+
 	res, err := db.ExecContext(ctx, update, args...)
 	if err != nil {
 		return err
 	}
+
 	rows, err := res.RowsAffected()
 	if err == nil && rows == 0 {
 		err = &StaleError{Key: key, Fence: n}

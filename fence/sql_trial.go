@@ -26,6 +26,8 @@ func (s *SQL) try(ctx context.Context) error {
 	if s.sound.Load() {
 		return nil
 	}
+
+	// The key is random, so that the trials of several processes do not wait for each other's row.
 	key := fmt.Sprintf("fence.trial.%016x", rand.Uint64())
 	for _, trial := range []func(context.Context, *sql.Tx, string) (string, error){s.tryNumbers, s.tryKey} {
 		tx, err := s.db.BeginTx(ctx, nil)
@@ -38,6 +40,7 @@ func (s *SQL) try(ctx context.Context) error {
 			return &TableError{s.table, rule}
 		}
 	}
+
 	if s.question {
 		s.tryKind(ctx)
 	}
@@ -51,9 +54,11 @@ func (s *SQL) tryKind(ctx context.Context) {
 		return // as it will be for the write
 	}
 	defer func() { _ = tx.Rollback() }()
+
 	var kind int // what stands in /*! */ is read by MySQL and MariaDB only
 	_ = tx.QueryRowContext(ctx, "SELECT /*! 1 + */ 1").Scan(&kind)
 	s.seeds.Store(kind == 2)
+
 	_, err = tx.ExecContext(ctx, "SAVEPOINT "+mark)
 	s.marks.Store(err == nil)
 }
@@ -63,12 +68,16 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 	if rows, err := changed(ctx, tx, s.insert, key, 10); err != nil || rows == 0 {
 		return "", err
 	}
+
+	// Tokens must compare as numbers.
 	const kind = "make the column fence a BIGINT"
 	if rows, err := changed(ctx, tx, s.update, 9, key, 9); err != nil {
 		return "", err
 	} else if rows > 0 {
 		return "9 counts as higher than 10, as in a text column; " + kind, nil
 	}
+
+	// The highest token must be stored.
 	if _, err := changed(ctx, tx, s.update, int64(Most), key, int64(Most)); err != nil {
 		return "", err // a column that is too small refuses what it cannot hold
 	}
@@ -79,6 +88,8 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 	if got == 10 {
 		return silent, nil
 	}
+
+	// A floating-point column may round the two highest tokens to the same value.
 	rows, err := changed(ctx, tx, s.update, int64(Most-1), key, int64(Most-1))
 	if err == nil && (rows > 0 || got != Most) {
 		return fmt.Sprintf("%d is kept as %.0f; %s", uint64(Most), got, kind), nil
@@ -96,6 +107,7 @@ func (s *SQL) tryKey(ctx context.Context, tx *sql.Tx, key string) (rule string, 
 		}
 		return rule, err
 	}
+
 	if _, err := changed(ctx, tx, s.insert, key, 10); err != nil {
 		return "", err
 	}

@@ -25,6 +25,7 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 	for _, o := range opts {
 		o(&s)
 	}
+
 	m := s.meters.Meter(scope)
 	var errs [4]error
 	gauge := func(i int, name, about, unit string) metric.Int64ObservableGauge {
@@ -39,6 +40,7 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
+
 	r, err := m.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
 		all, nodes := standing(ctx, lockers)
 		o.ObserveInt64(leases, int64(all.Leases))
@@ -71,13 +73,16 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		wg.Go(func() { health[i] = l.Health(ctx) })
 	}
 	wg.Wait()
+
 	nodes = make(map[string]int64)
 	for _, h := range health {
 		all.Leases += h.Leases
 		all.Waiting += h.Waiting
+
 		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
+
 		for _, n := range h.Nodes {
 			name := valid(n.Node)
 			switch _, seen := nodes[name]; {

@@ -91,10 +91,12 @@ func Hooks(opts ...Option) (redlock.Hooks, error) {
 	for _, o := range opts {
 		o(&s)
 	}
+
 	o := &observer{tracer: s.tracers.Tracer(scope), class: s.class}
 	if err := o.instruments(s.meters.Meter(scope)); err != nil {
 		return redlock.Hooks{}, err
 	}
+
 	return redlock.Hooks{
 		AcquireStart: o.started,
 		AcquireDone:  o.acquired,
@@ -123,6 +125,7 @@ func (o *observer) instruments(m metric.Meter) error {
 		return m.Float64Histogram(name, metric.WithDescription(about), metric.WithUnit("s"),
 			metric.WithExplicitBucketBoundaries(secondBounds...))
 	}
+
 	var errs [10]error
 	o.wait, errs[0] = seconds("redlock.acquire.duration", "Latency of an acquire, including its wait.")
 	o.held, errs[1] = seconds("redlock.lease.held", "Time from acquire to release.")
@@ -180,6 +183,7 @@ func (o *observer) released(ctx context.Context, e redlock.ReleaseEvent) {
 	with := o.named(first(e.Names), outcomeKey.String(result))
 	o.held.Record(ctx, e.Held.Seconds(), with)
 	o.left.Record(ctx, max(e.Left, 0).Seconds(), with)
+
 	trace.SpanFromContext(ctx).AddEvent("redlock.release", trace.WithAttributes(allNames(e.Names), outcomeKey.String(result)))
 }
 

@@ -20,6 +20,8 @@ func outcome(err error, good string) string {
 	if err == nil {
 		return good
 	}
+
+	// The first match counts, since an error may match several rules.
 	for _, rule := range [...]struct {
 		is   error
 		word string

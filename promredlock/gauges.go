@@ -55,9 +55,10 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	lockers := g.watched()
-	if len(lockers) == 0 {
+	if len(lockers) == 0 { // without Watch the gauges are absent, since 0 would be wrong
 		return
 	}
+
 	all, nodes := standing(context.Background(), lockers) // Health has a time limit of its own
 	ch <- prometheus.MustNewConstMetric(g.leases, prometheus.GaugeValue, float64(all.Leases))
 	ch <- prometheus.MustNewConstMetric(g.waiting, prometheus.GaugeValue, float64(all.Waiting))
@@ -77,13 +78,16 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		wg.Go(func() { health[i] = l.Health(ctx) })
 	}
 	wg.Wait()
+
 	nodes = make(map[string]float64)
 	for _, h := range health {
 		all.Leases += h.Leases
 		all.Waiting += h.Waiting
+
 		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
+
 		for _, n := range h.Nodes {
 			name := valid(n.Node)
 			switch _, seen := nodes[name]; {

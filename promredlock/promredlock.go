@@ -88,6 +88,7 @@ func NewWithNames(class func(name string) string) *Metrics {
 	counter := func(name, help string, labels []string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
+
 	ofAcquire, ofRelease := m.classes.labels(outcomeLabel, sharedLabel), m.classes.labels(outcomeLabel)
 	m.wait = histogram("redlock_acquire_duration_seconds", "Latency of an acquire, including its wait.", seconds, ofAcquire)
 	m.attempts = histogram("redlock_acquire_attempts", "Rounds of an acquire.", rounds, ofAcquire)

@@ -27,6 +27,8 @@ func NewLocker(tb testing.TB, n int, opts ...redlock.Option) (*redlock.Locker, *
 	tb.Helper()
 	nodes := NewNodes(n)
 	l := nodes.NewLocker(tb, opts...)
+
+	// New nodes would grant no locks during their quarantine.
 	if err := l.Init(context.Background()); err != nil {
 		tb.Fatalf("redlocktest: init: %v", err)
 	}
@@ -73,6 +75,7 @@ func (ns *Nodes) NewLocker(tb testing.TB, opts ...redlock.Option) *redlock.Locke
 	if err != nil {
 		tb.Fatalf("redlocktest: %v", err)
 	}
+
 	tb.Cleanup(func() { _ = l.Close() })
 	return l
 }

@@ -76,6 +76,7 @@ func (k *link) failure(err error) error {
 	if errors.Is(err, redlock.ErrHeld) {
 		return k.taken(err)
 	}
+
 	failed := &quorumError{error: err, ownLocker: k.nodes != nil}
 	for _, node := range k.silent(err) {
 		failed.nodes = append(failed.nodes, node)
@@ -100,6 +101,7 @@ func (k *link) silent(err error) (nodes []*RedisError) {
 	if !ok || quorum.Nodes == nil {
 		return nil
 	}
+
 	for _, err := range quorum.Nodes.Errors {
 		if node, ok := errtype.As[*redlock.NodeError](err); ok {
 			nodes = append(nodes, &RedisError{Node: slices.Index(k.nodes, node.Node), Err: node})

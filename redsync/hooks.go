@@ -23,12 +23,16 @@ func (r *Redsync) checkKeys(ctx context.Context, k *link, name string) error {
 	if r.given != nil || r.checked.Load() {
 		return nil
 	}
+
+	// Redsyncs with the same clients share a link, but may wrap them differently. So the link's result counts only for
+	// bare clients.
 	bare := !slices.ContainsFunc(r.pools, isWrapped)
 	if !bare || !k.checked.Load() {
 		if err := askForKeys(ctx, r.pools, name); err != nil {
 			return err
 		}
 	}
+
 	r.checked.Store(true)
 	if bare {
 		k.checked.Store(true)
@@ -53,10 +57,12 @@ func isWrapped(pool redis.Pool) bool {
 func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan error, len(pools))
+
+	results := make(chan error, len(pools)) // buffered, since the caller may return before all have answered
 	for i, pool := range pools {
 		go func() { results <- askForKey(ctx, i, pool, name) }()
 	}
+
 	var silent []error
 	var enough <-chan time.Time // a minority that hangs holds nobody up
 	for passed := 0; passed+len(silent) < len(pools); {
@@ -80,6 +86,7 @@ func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
 			}
 		}
 	}
+
 	if enough != nil {
 		return nil
 	}
@@ -92,6 +99,7 @@ func askForKey(ctx context.Context, i int, pool redis.Pool, name string) error {
 	if !ok || p.Client == nil {
 		return nil
 	}
+
 	key, err := p.Client.Eval(ctx, "return KEYS[1]", []string{name}).Text()
 	switch {
 	case errors.Is(err, goredis.ErrClosed): // the client only gave its options, and locks nothing in an old program either

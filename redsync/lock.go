@@ -55,10 +55,12 @@ func (m *Mutex) lock(ctx context.Context, k *link) error {
 	if err != nil {
 		return err
 	}
+
 	t := &tries{k: k, name: m.name, limit: m.tries, delayAfter: m.delay}
 	terms.SkipTry = t.skip
 	return t.run(ctx, func(queues bool) error {
 		terms.Unanswered = t.unanswered
+
 		opts := []redlock.LockOption{redlock.WithWait(0)}
 		if queues {
 			opts = []redlock.LockOption{redlock.WithWait(time.Nanosecond), redlock.WithBackoff(t.backoff)} // SkipTry prolongs the wait
@@ -66,6 +68,7 @@ func (m *Mutex) lock(ctx context.Context, k *link) error {
 		if t.unanswered != nil { // the Locker of Over may wait for a quorum, which it is to do once, and not in every try
 			opts = append(opts, redlock.WithQuorumWait(0))
 		}
+
 		return m.acquire(ctx, k, terms, opts...)
 	})
 }
@@ -85,6 +88,7 @@ func (m *Mutex) newTerms() (terms token.ByValue, err error) {
 	if m.newValue == nil {
 		return terms, nil
 	}
+
 	terms.Value, err = m.newValue()
 	if err != nil {
 		return terms, err
@@ -98,6 +102,8 @@ func (m *Mutex) acquire(ctx context.Context, k *link, terms token.ByValue, opts 
 	if err != nil {
 		return err
 	}
+
+	// Mutex.call goes on if the clients did not answer its check, but no lock may be held before they have passed it.
 	err = m.redsync.checkKeys(ctx, k, m.name)
 	if err == nil && terms.Value != "" {
 		// An acquire that is sent twice takes a key with its value for its own. That may be an older one, with less time left.
@@ -107,6 +113,7 @@ func (m *Mutex) acquire(ctx context.Context, k *link, terms token.ByValue, opts 
 		_ = lease.Release(ctx)
 		return err
 	}
+
 	if err := m.hold(k, lease); err != nil { // its keys expire about now
 		return errors.Join(ErrFailed, err)
 	}

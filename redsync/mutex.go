@@ -76,9 +76,11 @@ func (m *Mutex) hold(k *link, lease *redlock.Lease) error {
 	if err := lease.Err(); err != nil {
 		return err
 	}
+
 	if m.redsync.given == nil {
 		shared.keep(k, lease)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lease, m.value = lease, lease.Token()
@@ -92,20 +94,25 @@ func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) e
 	if ctx == nil {
 		ctx = context.Background()
 	}
+
 	if r.given != nil {
 		return f(ctx, r.given)
 	}
+
 	k, err := shared.enter(r, r.nodeTimeout(clock.Scale(m.expiry, m.timeoutFactor)))
 	if err != nil {
 		return err
 	}
 	defer shared.exit(k)
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.open, cancel)()
+
 	if err := r.checkKeys(ctx, k, m.name); errors.Is(err, redlock.ErrConfig) {
 		return err // what else is wrong, f finds out
 	}
+
 	err = f(ctx, k)
 	if err != nil && r.open.Err() != nil {
 		return redlock.ErrClosed
@@ -137,6 +144,8 @@ func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
 
 func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	lease, value := m.last()
+
+	// A lease that still counts is released. ended is the result of that, or the reason why the lease is over.
 	var ended error
 	switch {
 	case lease != nil:
@@ -151,12 +160,16 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	case value == "":
 		ended = redlock.ErrReleased
 	}
+
+	// Only a lock whose lease was lost, or that has none, is left to be released by its value.
 	switch {
 	case errors.Is(ended, redlock.ErrReleased):
 		return errors.Join(ErrLockAlreadyExpired, ended)
 	case lease != nil && !errors.Is(ended, redlock.ErrLost):
 		return k.failure(ended)
 	}
+
+	// Another mutex may have extended the keys, so the servers decide whether the lock had expired.
 	found, err := m.free(ctx, k, value)
 	doubt := k.doubt(found, value)
 	switch {
@@ -176,13 +189,15 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 
 // free deletes the keys that have the value, and returns the lock's previous state.
 func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status, error) {
-	ctx = context.WithoutCancel(ctx)
+	ctx = context.WithoutCancel(ctx) // Unlock works even if its context is done
 	found, err := k.locker.Inspect(ctx, m.name)
 	if err != nil {
 		return found, err
 	}
+
 	hasQuorum := found.Known || found.InDoubt
 	for _, node := range found.Nodes {
+		// Without a quorum of answers, the lock may still stand on the servers that were silent.
 		if node.Token == value || node.Err != nil && !hasQuorum {
 			err = k.locker.Break(ctx, m.name, value)
 			if errors.Is(err, redlock.ErrHeld) {
@@ -262,11 +277,13 @@ func (m *Mutex) extend(ctx context.Context, k *link) error {
 	case lease == nil:
 		return m.adopt(ctx, k, value)
 	}
+
 	wasHeld := lease.Err() == nil // or else a key with the value may be another mutex's by now
 	switch err := lease.Extend(ctx, m.expiry); {
 	case err == nil, errors.Is(err, redlock.ErrGivenAway):
 		return err
 	case m.again, wasLost(err, redlock.LostExpired, redlock.LostNoQuorum, redlock.LostClosed):
+		// The lease is over, but another mutex may have extended the keys, or WithSetNXOnExtend may set them again.
 		return m.adopt(ctx, k, value)
 	case wasHeld && wasTaken(err):
 		_, _ = m.free(ctx, k, value) // now, since a program may exit at this error
@@ -281,14 +298,18 @@ func (m *Mutex) adopt(ctx context.Context, k *link, value string) error {
 	if err := checkValue(value); err != nil {
 		return err
 	}
+
 	terms := token.ByValue{Value: value, Adopts: true, SetsAgain: m.again, FailsFast: m.failFast}
 	lease, err := k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(terms))
+
+	// Mutex.call may have left the check open. A failure releases nothing here, since the holder relies on the keys.
 	if err == nil {
 		err = m.redsync.checkKeys(ctx, k, m.name)
 	}
 	if err != nil {
 		return err
 	}
+
 	return m.hold(k, lease)
 }
 
@@ -321,6 +342,7 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 				return nil
 			}
 		}
+
 		found, err := k.locker.Inspect(ctx, m.name)
 		valid = found.Held && found.Token == value
 		switch {

@@ -94,6 +94,7 @@ func (r *Redsync) Close() error {
 	if r.given != nil {
 		return nil
 	}
+
 	r.end()
 	for _, k := range shared.leave(r) {
 		_ = k.locker.Close() // it has no error
@@ -107,6 +108,7 @@ func (r *Redsync) NewMutex(name string, options ...Option) *Mutex {
 	for _, option := range options {
 		option.Apply(m)
 	}
+
 	if r.given != nil && m.timeoutFactor != 0 {
 		r.warned.Do(func() {
 			slog.Warn("redsync: WithTimeoutFactor has no effect on the Locker passed to Over; create it with redlock.WithNodeTimeout")

@@ -83,6 +83,7 @@ func (r *Redsync) nodeTimeout(wanted time.Duration) time.Duration {
 		}
 		return min(timeout, mostTimeout)
 	}
+
 	for _, pool := range r.pools {
 		if p, ok := pool.(*source.Pool); ok && p.ReadTimeout > 0 {
 			timeout = max(timeout, p.ReadTimeout)
@@ -104,6 +105,8 @@ func (r *Redsync) newLink(key linkKey) (*link, error) {
 		voters, err := pool.Voters(len(r.pools) == 1)
 		nodes, errs = append(nodes, voters...), append(errs, err)
 	}
+
+	// The prefix is empty, since redsync's key is the bare name.
 	opts := []redlock.Option{redlock.WithKeyPrefix(""), redlock.WithNodeTimeout(key.timeout), byValue(token.ByValue{})}
 	if r.testMode != "" {
 		switch on, err := config.Bool(r.testMode); {
@@ -114,13 +117,16 @@ func (r *Redsync) newLink(key linkKey) (*link, error) {
 			warnOfTestMode()
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+
 	locker, err := redlock.New(nodes, opts...)
 	if err != nil {
 		return nil, err
 	}
+
 	k := &link{key: key, locker: locker, pools: r.pools}
 	for _, node := range nodes {
 		k.nodes = append(k.nodes, node.String())
@@ -135,9 +141,12 @@ func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
 	key := linkKey{r.id, timeout}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
+	// Close calls leave after it has ended r.open, so a check under g.mu lets no link slip past it.
 	if r.open.Err() != nil {
 		return nil, redlock.ErrClosed
 	}
+
 	k := g.links[key]
 	if k == nil {
 		var err error
@@ -148,10 +157,13 @@ func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
 		g.thinOut()
 		g.links[key], k.timer = k, time.AfterFunc(idleFor, func() { g.closeIfUnused(k) })
 	}
+
+	// Each Redsync counts once as a user. It forgets the links that have been closed, or its list would grow forever.
 	if !slices.Contains(r.links, k) {
 		r.links = append(slices.DeleteFunc(r.links, func(old *link) bool { return g.links[old.key] != old }), k)
 		k.users++
 	}
+
 	k.calls++
 	return k, nil
 }
@@ -171,6 +183,7 @@ func (g *registry) keep(k *link, lease *redlock.Lease) {
 		k.leases = slices.DeleteFunc(k.leases, hasEnded)
 		k.leases = slices.Grow(k.leases, len(k.leases)) // so that many held locks are not looked at for each new one
 	}
+
 	k.leases = append(k.leases, weak.Make(lease))
 }
 
@@ -196,7 +209,7 @@ func (g *registry) closeIfUnused(k *link) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch left := idleFor - time.Since(k.usedAt); {
-	case g.links[k.key] != k:
+	case g.links[k.key] != k: // removed while this timer fired
 	case !k.isIdle():
 		k.timer.Reset(idleFor)
 	case left > 0:
@@ -215,8 +228,9 @@ func (g *registry) thinOut() {
 			idle = append(idle, k)
 		}
 	}
+
 	slices.SortFunc(idle, func(a, b *link) int { return a.usedAt.Compare(b.usedAt) })
-	for _, k := range idle[:max(0, len(idle)-maxIdle+1)] {
+	for _, k := range idle[:max(0, len(idle)-maxIdle+1)] { // enter is about to add one
 		g.remove(k)
 		go k.locker.Close()
 	}

@@ -53,6 +53,7 @@ func (t *tries) run(ctx context.Context, try func(queues bool) error) error {
 		if errors.Is(err, redlock.ErrNoQuorum) {
 			t.unanswered = err
 		}
+
 		pause, err := t.planForQuarantine(ctx, err)
 		switch {
 		case pause > 0:
@@ -64,6 +65,7 @@ func (t *tries) run(ctx context.Context, try func(queues bool) error) error {
 		default:
 			return err
 		}
+
 		if !t.awaitDue(ctx) {
 			return err
 		}
@@ -89,6 +91,7 @@ func (t *tries) countFailure() {
 	if t.isAtLast() {
 		return
 	}
+
 	t.failed++
 	t.delay = max(clock.Bound(t.delayAfter(t.failed)), shortestDelay)
 	t.due, t.skipped = time.Now().Add(t.delay), false
@@ -127,6 +130,7 @@ func (t *tries) planForQuarantine(ctx context.Context, err error) (time.Duration
 	if left <= 0 {
 		return 0, err
 	}
+
 	end := time.Now().Add(left)
 	if t.quarantineEnd.IsZero() {
 		t.quarantineEnd = end
@@ -134,6 +138,8 @@ func (t *tries) planForQuarantine(ctx context.Context, err error) (time.Duration
 	if end.After(t.quarantineEnd.Add(quarantineLag)) { // servers that keep restarting must not hold the call forever
 		return 0, err
 	}
+
+	// Only a free lock is worth the wait, and servers in quarantine still show their keys.
 	found, _ := t.k.locker.Inspect(ctx, t.name) // a server that does not answer shows no holder
 	earlier := t.tokens
 	t.tokens = tokensOf(found)
@@ -143,6 +149,7 @@ func (t *tries) planForQuarantine(ctx context.Context, err error) (time.Duration
 	case slices.ContainsFunc(t.tokens, func(token string) bool { return slices.Contains(earlier, token) }):
 		return 0, err // the key of a rival's attempt would be gone by now
 	}
+
 	return min(max(time.Until(end), 0)+shortestDelay, quarantinePoll), err
 }
 

@@ -58,16 +58,20 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 	case len(command) > wordsMost:
 		return nil, fmt.Errorf("fenceredis: a command of %d arguments: at most %d can be fenced; send it in parts", len(command), wordsMost)
 	}
+
 	reply, err := run(ctx, c, []string{NumberKey(key), key}, append([]any{strconv.FormatUint(n, 10)}, command...))
 	if err != nil {
 		return nil, err
 	}
+
+	// The script replies {1, the command's reply}, {1} if that is nil, or {0, the stored token} if it ran nothing.
 	switch verdict, _ := reply[0].(int64); {
 	case verdict == 1 && len(reply) > 1:
 		return reply[1], nil
 	case verdict == 1:
 		return nil, nil //nolint:nilnil // the command's own nil
 	}
+
 	text, _ := reply[1].(string)
 	highest, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
@@ -82,18 +86,21 @@ func run(ctx context.Context, c redis.Scripter, keys []string, args []any) ([]an
 	if !ok { // a custom Scripter
 		return script.Run(ctx, c, keys, args...).Slice()
 	}
+
 	send := func(name, what string) *redis.Cmd {
 		words := []any{name, what, len(keys)}
 		for _, key := range keys {
 			words = append(words, key)
 		}
+
 		cmd := redis.NewCmd(ctx, append(words, args...)...)
-		cmd.SetFirstKeyPos(3)
+		cmd.SetFirstKeyPos(3) // a Cluster client routes by that argument
 		sendOnce(ctx, sender, cmd, len(words))
 		return cmd
 	}
+
 	cmd := send("evalsha", script.Hash())
-	if redis.HasErrorPrefix(cmd.Err(), "NOSCRIPT") {
+	if redis.HasErrorPrefix(cmd.Err(), "NOSCRIPT") { // nothing has run, so the command may be sent again
 		cmd = send("eval", source)
 	}
 	return cmd.Slice()

@@ -23,6 +23,7 @@ func sendOnce(ctx context.Context, c processor, cmd *redis.Cmd, token int) {
 	if _, asks := any(cmd).(interface{ NoRetry() bool }); !asks {
 		cmd.Args()[token] = guard
 	}
+
 	if err := c.Process(ctx, once{cmd}); errors.Is(err, errNotResent) && guard.cause != nil {
 		cmd.SetErr(guard.cause)
 	}
@@ -56,6 +57,7 @@ func (w *writtenOnce) MarshalBinary() ([]byte, error) {
 		// The error does not wrap the cause: after a server's error, go-redis would keep the half-written connection.
 		return nil, errNotResent
 	}
+
 	w.written = true
 	w.cmd.SetErr(nil)
 	return []byte(w.text), nil

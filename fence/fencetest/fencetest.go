@@ -62,6 +62,7 @@ func Run(t *testing.T, open func(t *testing.T) Resource) {
 			if _, ok := r.(Refuser); c.refuses && !ok {
 				t.Skip("the resource has no Refused")
 			}
+
 			if err := c.test(t.Context(), r); err != nil {
 				t.Error(err)
 			}
@@ -106,6 +107,7 @@ func play(ctx context.Context, r Resource, steps ...step) error {
 		if !errors.Is(err, s.want) {
 			return fmt.Errorf("write of %q to %q with %d: got error %v, want %v", s.value, s.key, s.n, err, s.want) //nolint:errorlint // either may be nil
 		}
+
 		got, err := r.Read(ctx, s.key)
 		if err != nil {
 			return fmt.Errorf("read of %q: %w", s.key, err)
@@ -155,6 +157,7 @@ func survives(ctx context.Context, r Resource) error {
 	if err := play(ctx, r, step{"a", 35, "new", nil, "new"}, step{"b", 35, "b", nil, "b"}, step{"b", 36, "c", nil, "c"}); err != nil {
 		return err
 	}
+
 	for _, steps := range [][]step{
 		{{"a", 34, "late", fence.ErrStale, "new"}, {"b", 35, "late", fence.ErrStale, "c"}, {"a", 35, "newer", nil, "newer"}, {"a", 37, "newest", nil, "newest"}},
 		{{"a", 36, "late", fence.ErrStale, "newest"}, {"b", 35, "late", fence.ErrStale, "c"}, {"a", 37, "again", nil, "again"}},
@@ -163,6 +166,7 @@ func survives(ctx context.Context, r Resource) error {
 		if err != nil {
 			return fmt.Errorf("reopen: %w", err)
 		}
+
 		if err := play(ctx, again, steps...); err != nil {
 			return fmt.Errorf("after the resource was opened again: %w", err)
 		}
@@ -174,13 +178,16 @@ func survives(ctx context.Context, r Resource) error {
 }
 
 func ignores(ctx context.Context, r Resource) error {
+	// The refused write goes first to a new key, and then to one that has a token.
 	for _, before := range [][]step{nil, {{"a", 35, "new", nil, "new"}}} {
 		if err := play(ctx, r, before...); err != nil {
 			return err
 		}
+
 		if r.(Refuser).Refused(ctx, "a", fence.Most) == nil {
 			return errors.New("Refused returned nil: it has to send a write that is refused")
 		}
+
 		if err := play(ctx, r, step{"a", 35, "newer", nil, "newer"}); err != nil {
 			return fmt.Errorf("after a request with %d that was refused: %w", uint64(fence.Most), err)
 		}
@@ -235,11 +242,14 @@ func contest(ctx context.Context, r Resource, key string, above uint64) error {
 		})
 	}
 	wg.Wait()
+
+	// A lower token may have come too late, but the highest must pass.
 	for w, err := range errs {
 		if err != nil && (w == crowd-1 || !errors.Is(err, fence.ErrStale)) {
 			return fmt.Errorf("write to %q with %d beside lower numbers: %w", key, above+1+uint64(w), err)
 		}
 	}
+
 	highest := fmt.Sprintf("%012d", above+crowd)
 	switch got, err := r.Read(ctx, key); {
 	case err != nil:
@@ -247,6 +257,7 @@ func contest(ctx context.Context, r Resource, key string, above uint64) error {
 	case got != highest:
 		return fmt.Errorf("of %d writes to %q at once that of %s is left, not the highest, %s", crowd, key, got, highest)
 	}
+
 	return play(ctx, r, step{key, above + crowd - 1, "late", fence.ErrStale, highest})
 }
 
@@ -257,10 +268,12 @@ func oneStep(ctx context.Context, r Resource) error {
 	var wg sync.WaitGroup
 	errs := make(chan error, writers+1)
 	start, stop := make(chan struct{}), make(chan struct{})
+
 	for w := range writers {
 		wg.Go(func() {
 			<-start
 			for i := range rounds {
+				// 7 and writers have no common divisor, so each round deals out its tokens once, in a shuffled order.
 				n := uint64(1 + i*writers + (w*7+i*5)%writers)
 				err := r.Write(ctx, key, n, fmt.Sprintf("%012d", n))
 				if err != nil && !errors.Is(err, fence.ErrStale) {
@@ -270,11 +283,13 @@ func oneStep(ctx context.Context, r Resource) error {
 			}
 		})
 	}
+
 	read := make(chan error, 1)
 	go func() { read <- watch(ctx, r, key, stop) }()
 	close(start)
 	wg.Wait()
 	close(stop)
+
 	if err := <-read; err != nil {
 		return err
 	}
@@ -283,6 +298,7 @@ func oneStep(ctx context.Context, r Resource) error {
 		return err
 	default:
 	}
+
 	if err := play(ctx, r, step{key, 1, "late", fence.ErrStale, fmt.Sprintf("%012d", writers*rounds)}); err != nil {
 		return err
 	}
@@ -297,10 +313,11 @@ func watch(ctx context.Context, r Resource, key string, stop <-chan struct{}) er
 		switch {
 		case err != nil:
 			return fmt.Errorf("read beside writers: %w", err)
-		case got < last:
+		case got < last: // the values are padded with zeros, so they compare as their tokens do
 			return fmt.Errorf("a late write came through: the value went from %s back to %s", last, got)
 		}
 		last = got
+
 		select {
 		case <-stop:
 			return nil
