@@ -17,7 +17,9 @@ import (
 // clock, which is adjusted meanwhile. It is below half of the shortest interval, a second.
 const early = 250 * time.Millisecond
 
-// quorumWait is for how long a scheduled run waits for the nodes. It covers a failover and the quarantine that follows.
+// quorumWait is for how long a scheduled run waits for the nodes. It covers the crash of a Sentinel master with only
+// about 4 s to spare: with Redis' defaults, the failover and the quarantine take about 56 s. A slower failover needs
+// [redlock.WithQuorumWait], for which docs/topologies.md advises 90 s.
 const quorumWait = time.Minute
 
 // Scheduled returns opts and the options of a scheduler's job, which does not wait for a holder. A job with a tick or a
@@ -43,6 +45,9 @@ func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []re
 	if due.IsZero() {
 		return opts
 	}
+
+	// The search begins just before due, which may itself be a tick. A schedule without further ticks returns the zero
+	// time, which is not after tick and so ends the loop.
 	var tick time.Time
 	now := time.Now().Add(early)
 	for next := s.Next(due.Add(-time.Nanosecond)); next.After(tick) && !next.After(now); next = s.Next(next) {
@@ -51,6 +56,7 @@ func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []re
 	if tick.IsZero() {
 		return opts
 	}
+
 	return append(opts, redlock.WithTick(tick))
 }
 
@@ -73,6 +79,7 @@ func Missed(name string, lease *redlock.Lease) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("redlock: %q missed %d of its ticks between %s and %s; missed ticks are not made up",
 		name, run.Missed, run.Previous.UTC().Format(time.RFC3339), run.Tick.UTC().Format(time.RFC3339))
 }
