@@ -61,10 +61,13 @@ func OneAtATime(l *redlock.Locker, name func(*asynq.Task) string, opts ...redloc
 			if name == "" {
 				return next.ProcessTask(ctx, task)
 			}
+
+			// A task without a retry left cannot go back, since asynq would archive it.
 			do := tasks.Do
 			if lastTry(ctx) {
 				do = tasks.Insist
 			}
+
 			again, err := do(ctx, name, func(ctx context.Context) error { return next.ProcessTask(ctx, task) })
 			if again {
 				return &NotYetError{name, err}
@@ -101,6 +104,7 @@ func RetryDelay(other asynq.RetryDelayFunc) asynq.RetryDelayFunc {
 	if other == nil {
 		other = asynq.DefaultRetryDelayFunc
 	}
+
 	return func(n int, err error, task *asynq.Task) time.Duration {
 		if _, notYet := errtype.As[*NotYetError](err); notYet {
 			return time.Second + rand.N(time.Second) // a pause, which bounds no round trip
@@ -121,6 +125,8 @@ func Lead(ctx context.Context, e *election.Election, newScheduler func() (*asynq
 		if err != nil {
 			return err
 		}
+
+		// Returning ends the term, so the scheduler stops first. Otherwise it could enqueue beside its successor.
 		<-ctx.Done()
 		scheduler.Shutdown()
 		return context.Cause(ctx)

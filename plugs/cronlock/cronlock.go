@@ -59,10 +59,11 @@ func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.C
 		}
 		return work(ctx)
 	}, opts...)
+
 	switch {
 	case result.Verdict == outcome.NotBegun:
 		tellRefusal(logger, name, result.Err)
-	case result.Lost != nil && !errors.Is(result.Err, result.Lost):
+	case result.Lost != nil && !errors.Is(result.Err, result.Lost): // the error of a stopped job is the loss already
 		tellTrouble(logger, name, errors.Join(result.Err, result.Lost))
 	case result.Err != nil:
 		tellTrouble(logger, name, result.Err)
@@ -92,7 +93,7 @@ func Lead(ctx context.Context, e *election.Election, schedule *cron.Cron) error 
 	return e.Run(ctx, func(ctx context.Context, _ election.Term) error {
 		schedule.Start()
 		<-ctx.Done()
-		<-schedule.Stop().Done()
+		<-schedule.Stop().Done() // returning resigns, and the successor's runs would overlap with these
 		return context.Cause(ctx)
 	})
 }

@@ -30,10 +30,11 @@ func AddJob(schedule *cron.Cron, spec string, l *redlock.Locker, name string, lo
 	if err != nil {
 		return 0, err
 	}
+
 	opts = jobs.Scheduled(opts)
 	var entry atomic.Int64 // a schedule that is running may start the job before its id is known
 	id := schedule.Schedule(ticks, cron.FuncJob(func() {
-		due := schedule.Entry(cron.EntryID(entry.Load())).Prev
+		due := schedule.Entry(cron.EntryID(entry.Load())).Prev // cron gives a job no argument, so its due time is read here
 		run(l, name, logger, work, jobs.WithTick(opts, ticks, due))
 	}))
 	entry.Store(int64(id))
@@ -47,6 +48,7 @@ func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 		return nil, err
 	}
 	defer schedule.Remove(id)
+
 	switch parsed := schedule.Entry(id).Schedule.(type) {
 	case cron.ConstantDelaySchedule:
 		return nil, &redlock.ConfigError{What: "schedule", Value: spec, Rule: "counts from the start of the program, so the hosts have no ticks in common; " +
@@ -56,6 +58,8 @@ func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 		if zone == time.Local { // the spec names no zone
 			zone = schedule.Location()
 		}
+
+		// Cron's parser may return a repeated time of day twice. So it computes in UTC, and InZone applies daylight saving.
 		utc.Location = time.UTC
 		return marker.InZone(&utc, spec, zone), nil
 	default:

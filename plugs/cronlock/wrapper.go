@@ -27,6 +27,7 @@ func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.L
 		locker: l, name: name, spread: spread, logger: logger,
 		opts: append(jobs.Scheduled(opts), redlock.WithMinHold(spread)), busy: make(chan struct{}, 1),
 	}
+
 	var wrapped atomic.Int64
 	return func(job cron.Job) cron.Job {
 		id := wrapped.Add(1)
@@ -34,6 +35,8 @@ func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.L
 			job.Run()
 			return nil
 		}, opts...)
+
+		// A Wrapper is not told how many jobs it will wrap, so each run checks whether its job is still the only one.
 		return cron.FuncJob(func() {
 			if wrapped.Load() == 1 {
 				alone.Run()
@@ -74,19 +77,25 @@ func (s *sharedLock) run(id int64, job cron.Job) {
 		tellRefusal(s.logger, s.name, err)
 		return
 	}
-	defer s.leaveAt(time.Now().Add(s.spread), t, id)
+	defer s.leaveAt(time.Now().Add(s.spread), t, id) // the spread counts from now, however long the job waits
+
+	// The jobs of one lock run one at a time. The lock may be lost during this wait, and the job must not begin then.
 	t.running <- struct{}{}
 	defer func() { <-t.running }()
 	if ctx := t.lease.Context(); ctx.Err() != nil {
 		tellRefusal(s.logger, s.name, context.Cause(ctx))
 		return
 	}
+
 	run, recorded := t.lease.Record()
 	if recorded {
 		tellTrouble(s.logger, s.name, errSharedRecord)
 	}
+
 	defer t.lease.MarkFailed("panic") // it does nothing after MarkDone
 	job.Run()
+
+	// The job has finished. If its lock was lost, the success is still recorded, or another host could repeat the job.
 	if err := cmp.Or(t.lease.MarkDone(context.Background()), t.lease.Err()); err != nil {
 		tellTrouble(s.logger, s.name, err)
 		outcome.RecordSuccess(context.Background(), s.locker, s.name, run, s.opts)
@@ -97,6 +106,8 @@ func (s *sharedLock) run(id int64, job cron.Job) {
 func (s *sharedLock) join(id int64) (*turn, error) {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
+
+	// The context of a lease ends with its release, too. While it lasts, the nodes would refuse this host's next job.
 	if s.last == nil || s.last.lease.Context().Err() != nil {
 		lease, err := s.locker.TryAcquire(context.Background(), s.name, s.opts...)
 		if err != nil {
@@ -106,6 +117,7 @@ func (s *sharedLock) join(id int64) (*turn, error) {
 	} else if _, recorded := s.last.lease.Record(); recorded || s.last.jobs[id] {
 		return nil, redlock.ErrHeld
 	}
+
 	s.last.jobs[id] = true
 	return s.last, nil
 }
@@ -124,6 +136,7 @@ func (s *sharedLock) leaveAt(end time.Time, t *turn, id int64) {
 func (s *sharedLock) leave(t *turn, id int64) {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
+
 	delete(t.jobs, id)
 	if len(t.jobs) == 0 {
 		_ = t.lease.Release(context.Background()) // run has already logged a loss, and a leftover key expires

@@ -37,17 +37,23 @@ func Stand(ctx context.Context, e *election.Election) *Elector {
 	ctx, resign := context.WithCancel(ctx)
 	el := &Elector{resign: resign, known: make(chan struct{}), done: make(chan struct{})}
 	know := sync.OnceFunc(func() { close(el.known) })
+
 	go func() {
-		defer know()
+		defer know() // after done, so that IsLeader returns the error of a campaign that had no first round
 		defer close(el.done)
+
 		el.err = e.WhenWaiting(know).Run(ctx, func(ctx context.Context, _ election.Term) error {
 			el.setTerm(ctx)
 			know()
 			<-ctx.Done()
+
+			// Returning resigns, so the jobs end first, or the successor's runs would overlap with them. Without a term,
+			// Context adds no further job.
 			el.setTerm(nil) //nolint:staticcheck // nil is no term
 			el.jobs.Wait()
 			return context.Cause(ctx)
 		})
+
 		switch {
 		case ctx.Err() != nil:
 			el.err = nil // the program ended the campaign
@@ -81,10 +87,13 @@ func (el *Elector) currentLease() (lease *redlock.Lease) {
 func (el *Elector) Context(ctx context.Context) (context.Context, context.CancelFunc) {
 	el.mu.Lock()
 	defer el.mu.Unlock()
+
 	ctx, cancel := endWith(ctx, el.term)
 	if el.term == nil {
 		return ctx, cancel
 	}
+
+	// A CancelFunc may be called twice, and a second Done would count for another job, or panic.
 	el.jobs.Add(1)
 	return ctx, sync.OnceFunc(func() {
 		cancel()
@@ -99,9 +108,11 @@ func (el *Elector) IsLeader(ctx context.Context) error {
 	case <-el.known:
 	case <-ctx.Done():
 	}
+
 	if lease := el.currentLease(); lease != nil {
-		return lease.Err()
+		return lease.Err() // the lease may be lost before the term is cleared
 	}
+
 	select {
 	case <-el.done:
 		return errors.Join(ErrNotLeader, el.err)

@@ -103,14 +103,17 @@ func (l *Locker) Notify(f func(job string, err error)) { l.notify = f }
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	lease, err := l.acquire(ctx, job)
 	if err != nil {
+		// Another host's run is no trouble, nor is a wait that the scheduler has ended.
 		if !jobs.Elsewhere(err) && ctx.Err() == nil {
 			l.notify(job, err)
 		}
 		return nil, err
 	}
+
 	if err := jobs.Missed(job, lease); err != nil {
 		l.notify(job, err)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held[job] = lease
@@ -123,6 +126,7 @@ func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error
 	if table == nil {
 		return l.locker.TryAcquire(ctx, job, l.opts...)
 	}
+
 	found := table.find(ctx, job)
 	if found.err != nil {
 		return nil, found.err
@@ -130,6 +134,8 @@ func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error
 	if found.ticks != nil {
 		return l.locker.TryAcquire(ctx, job, jobs.WithTick(l.opts, found.ticks, found.due)...)
 	}
+
+	// The job has no ticks in common with the other hosts. Only a period or a spread can keep them from repeating it.
 	lease, err := l.locker.TryAcquire(ctx, job, l.opts...)
 	if err != nil {
 		return nil, err
@@ -150,6 +156,7 @@ func (l *Locker) Context(ctx context.Context, job string) (context.Context, cont
 	l.mu.Lock()
 	lease := l.held[job]
 	l.mu.Unlock()
+
 	if lease == nil {
 		l.notify(job, fmt.Errorf("gocronlock: the job %q runs without its lock, so its context has ended; pass the name of gocron.WithName, "+
 			"and in a scheduler with an Elector, which asks no Locker, use Elector.Context or redlock.Locker.Do", job))
@@ -166,10 +173,13 @@ func endWith(ctx, held context.Context) (context.Context, context.CancelFunc) {
 		cancel(redlock.ErrReleased)
 		return ctx, func() {}
 	}
+
+	// AfterFunc calls its function in a goroutine, so the job could begin with a context that has not ended yet.
 	if held.Err() != nil {
 		cancel(context.Cause(held))
 	}
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
+
 	lease, _ := redlock.FromContext(held)
 	return withLease{ctx, lease}, func() {
 		stop()
@@ -201,14 +211,18 @@ type lock struct {
 // Unlock implements [gocron.Lock].
 func (k *lock) Unlock(ctx context.Context) error {
 	k.locker.mu.Lock()
-	if k.locker.held[k.job] == k.lease {
+	if k.locker.held[k.job] == k.lease { // after a loss, a later run may have put its own lease there
 		delete(k.locker.held, k.job)
 	}
 	result, returned := k.locker.ended[k.job]
 	delete(k.locker.ended, k.job)
 	k.locker.mu.Unlock()
+
+	// The outcome is marked before the release, since the nodes accept it only from the holder. RecordSuccess needs the
+	// record as it was until then.
 	run, _ := k.lease.Record()
 	k.record(ctx, result, returned)
+
 	err := k.lease.Release(ctx)
 	if errors.Is(err, redlock.ErrLost) {
 		k.locker.notify(k.job, err)

@@ -26,11 +26,12 @@ type monitor struct {
 // RecordJobTimingWithStatus saves the outcome for Unlock, which gocron calls next.
 func (m monitor) RecordJobTimingWithStatus(start, end time.Time, id uuid.UUID, name string, tags []string, status gocron.JobStatus, err error) {
 	if m.next != nil {
-		defer m.next.RecordJobTimingWithStatus(start, end, id, name, tags, status, err)
+		defer m.next.RecordJobTimingWithStatus(start, end, id, name, tags, status, err) // after the mutex is unlocked
 	}
+
 	m.locker.mu.Lock()
 	defer m.locker.mu.Unlock()
-	if m.locker.held[name] != nil {
+	if m.locker.held[name] != nil { // a job without a lock has no Unlock, so its result would count for a later run
 		m.locker.ended[name] = err
 	}
 }

@@ -40,6 +40,7 @@ func (l *Locker) UseTicks(scheduler gocron.Scheduler) error {
 	if err != nil {
 		return fmt.Errorf("gocronlock: cannot read the scheduler's time zone: %w", err)
 	}
+
 	daily, _ := sample.Schedule().(gocron.DailyJobSchedule)
 	l.ticks.Store(&timetable{scheduler, daily.AtTimes[0].Location()})
 	return nil
@@ -61,8 +62,9 @@ type dueJob struct {
 // find returns the job of that name. A scheduler that is stopping answers only when its jobs have ended, so find does
 // not wait beyond ctx.
 func (t *timetable) find(ctx context.Context, name string) dueJob {
-	found := make(chan dueJob, 1)
+	found := make(chan dueJob, 1) // buffered, so that the goroutine ends even if find has returned
 	go func() { found <- t.ask(name) }()
+
 	select {
 	case job := <-found:
 		return job
@@ -80,10 +82,12 @@ func (t *timetable) ask(name string) dueJob {
 			continue
 		}
 		next, _ := job.NextRun() // without it the clock tells the tick
+		// A job whose next run is known goes before one whose next run is not.
 		if first == nil || !next.IsZero() && (due.IsZero() || next.Before(due)) {
 			first, due = job, next
 		}
 	}
+
 	if first == nil {
 		return dueJob{err: fmt.Errorf("gocronlock: the scheduler of UseTicks has no job %q; give each scheduler a Locker of its own", name)}
 	}
@@ -101,6 +105,7 @@ func (t *timetable) ticksOf(schedule gocron.JobSchedule) redlock.Schedule {
 		return t.calendar(s.Interval, s.AtTimes, func(day time.Time) bool { return slices.Contains(s.DaysOfWeek, day.Weekday()) })
 	case gocron.MonthlyJobSchedule:
 		return t.calendar(s.Interval, s.AtTimes, func(day time.Time) bool {
+			// DaysFromEnd counts back from the last day of the month, which is -1.
 			last := day.AddDate(0, 1, -day.Day()).Day()
 			return slices.Contains(s.Days, day.Day()) || slices.Contains(s.DaysFromEnd, day.Day()-last-1)
 		})
@@ -119,6 +124,8 @@ func (t *timetable) crontab(crontab string) redlock.Schedule {
 	if !ok {
 		return nil
 	}
+
+	// The parser may return a repeated time of day twice. So it computes in UTC, and InZone applies daylight saving.
 	zone := t.zone
 	if strings.HasPrefix(crontab, "TZ=") || strings.HasPrefix(crontab, "CRON_TZ=") {
 		zone = utc.Location
@@ -148,7 +155,7 @@ const longestGap = 64
 
 func (c calendar) Next(after time.Time) time.Time {
 	year, month, today := after.In(c.zone).Date()
-	for day := today; day < today+longestGap; day++ {
+	for day := today; day < today+longestGap; day++ { // time.Date carries a day past the month's end into the next
 		if !c.on(time.Date(year, month, day, 0, 0, 0, 0, time.UTC)) {
 			continue
 		}

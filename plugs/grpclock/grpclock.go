@@ -45,6 +45,7 @@ func Unary(l *redlock.Locker, name func(ctx context.Context, request any) string
 		if name == "" {
 			return handler(ctx, request)
 		}
+
 		err = under(ctx, l, name, opts, func(ctx context.Context) (err error) {
 			response, err = handler(ctx, request)
 			return err
@@ -69,11 +70,13 @@ func Stream(l *redlock.Locker, name func(ctx context.Context, info *grpc.StreamS
 		if name == "" {
 			return handler(server, stream)
 		}
+
 		return under(stream.Context(), l, name, opts, func(ctx context.Context) error {
 			lease, _ := redlock.FromContext(ctx)
 			locked := &lockedStream{ServerStream: stream, ctx: ctx, held: lease.Context(), oneResponse: info.IsClientStream && !info.IsServerStream}
+
 			err := handler(server, locked)
-			if locked.refused.Load() {
+			if locked.refused.Load() { // the handler may have swallowed the error, or taken it for the end of the stream
 				return stopped()
 			}
 			return err
@@ -85,11 +88,13 @@ func Stream(l *redlock.Locker, name func(ctx context.Context, info *grpc.StreamS
 func under(ctx context.Context, l *redlock.Locker, name string, opts []redlock.LockOption, serve func(context.Context) error) error {
 	result := outcome.Run(ctx, l, name, func(ctx context.Context) error {
 		err := serve(ctx)
+		// outcome.Run cannot recognise a cancellation that the handler has turned into a status.
 		if loss := outcome.Loss(ctx); loss != nil && isCancellation(err, loss) {
 			return loss
 		}
 		return err
 	}, slices.Concat([]redlock.LockOption{redlock.WithWait(0)}, opts)...)
+
 	switch result.Verdict {
 	case outcome.NotBegun:
 		return refusal(ctx, result.Err)
@@ -114,9 +119,9 @@ func refusal(ctx context.Context, err error) error {
 	wrong, _ := errtype.As[*redlock.ConfigError](err)
 	done, _ := errtype.As[*redlock.DoneError](err)
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // first, so that a call that has ended is not invited to retry
 		return status.FromContextError(ctx.Err()).Err()
-	case done != nil && done.Outcome == redlock.RunLost:
+	case done != nil && done.Outcome == redlock.RunLost: // IsFailure includes it, but the call may have succeeded
 		return retry(codes.FailedPrecondition, "the call that held the lock in this period may have finished, but no outcome was recorded", max(time.Second, done.RetryAfter))
 	case done != nil && done.Outcome.IsFailure():
 		return retry(codes.FailedPrecondition, "the call that held the lock in this period failed", max(time.Second, done.RetryAfter))
@@ -129,6 +134,7 @@ func refusal(ctx context.Context, err error) error {
 	case errors.Is(err, redlock.ErrConfig):
 		return status.Error(codes.Internal, outcome.ReportMisconfigured(err))
 	}
+
 	after := time.Second
 	if q, ok := errtype.As[*redlock.QuorumError](err); ok {
 		after = max(after, q.RetryAfter)

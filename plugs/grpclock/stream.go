@@ -26,6 +26,9 @@ func (s *lockedStream) Context() context.Context { return s.ctx }
 func (s *lockedStream) RecvMsg(m any) error {
 	spare, deliver := standIn(m)
 	err := s.whileLocked(func() error { return s.ServerStream.RecvMsg(spare) })
+
+	// A message may have arrived together with the loss. Err reads the lease's clock, so it notices even if a timer is
+	// late, as after a pause of the process.
 	if s.held.Err() != nil {
 		return s.refuse()
 	}
@@ -41,6 +44,7 @@ func (s *lockedStream) SendMsg(m any) error {
 	if s.oneResponse && !s.refused.Load() {
 		return s.ServerStream.SendMsg(m)
 	}
+
 	if message, ok := m.(proto.Message); ok {
 		m = proto.Clone(message) // a send that was given up may still read it, when the handler has reused its memory
 	}
@@ -58,6 +62,7 @@ func (s *lockedStream) whileLocked(op func() error) error {
 	if s.held.Err() != nil {
 		return s.refuse()
 	}
+
 	var (
 		err      error
 		panicked any
@@ -68,6 +73,7 @@ func (s *lockedStream) whileLocked(op func() error) error {
 		defer func() { panicked = recover() }()
 		err = op()
 	}()
+
 	select {
 	case <-done:
 	case <-s.held.Done():
@@ -89,6 +95,7 @@ func standIn(m any) (spare any, deliver func()) {
 			proto.Merge(message, clone)
 		}
 	}
+
 	target := reflect.ValueOf(m) // of another codec
 	if target.Kind() != reflect.Pointer || target.IsNil() {
 		return m, func() {}

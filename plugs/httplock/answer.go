@@ -59,9 +59,11 @@ type Answers interface {
 // Receipt returns the small response that is stored when a is too large or incomplete: 410 Gone, with a's Location, and
 // a's status in [StatusHeader]. It tells a retry that the request was executed.
 func (a *Answer) Receipt() *Answer {
+	// A receipt of a receipt would replace the original status by 410.
 	if a.Status == http.StatusGone && a.Header.Get(StatusHeader) != "" {
 		return a
 	}
+
 	header := http.Header{StatusHeader: {strconv.Itoa(a.Status)}}
 	if location := a.Header.Get("Location"); location != "" && len(location) <= longestLocation {
 		header.Set("Location", location)

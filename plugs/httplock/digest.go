@@ -32,6 +32,7 @@ func keysOf(namespace, user, given string) (key, lock string) {
 	if namespace == "" {
 		return prefix + id, prefix + id + ":lock"
 	}
+
 	// Braces in the key would be a Cluster's hash tag, and the length of a lock's name is limited.
 	return prefix + url.PathEscape(namespace) + ":" + id, prefix + digest(namespace, user, given) + ":lock"
 }
@@ -46,9 +47,12 @@ func digestMultipart(contentType string, body []byte, depth int) (sum string, ok
 	if !bytes.Contains(body, []byte("\n--"+params["boundary"]+"--")) { // the reader takes an end within headers for the last boundary
 		return "", false
 	}
+
+	// The boundary is the one parameter that a retry may change.
 	parts := multipart.NewReader(bytes.NewReader(body), params["boundary"])
 	delete(params, "boundary")
 	sum = digest(mime.FormatMediaType(kind, params))
+
 	for {
 		part, err := parts.NextRawPart()
 		if err != nil {
@@ -58,6 +62,7 @@ func digestMultipart(contentType string, body []byte, depth int) (sum string, ok
 		if err != nil {
 			return "", false
 		}
+
 		contentSum, nested := digestMultipart(part.Header.Get("Content-Type"), content, depth-1)
 		if nested {
 			part.Header.Del("Content-Type") // it has the inner boundary

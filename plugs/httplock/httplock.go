@@ -52,11 +52,14 @@ func OneAtATime(l *redlock.Locker, name func(*http.Request) string, opts ...redl
 				next.ServeHTTP(w, r)
 				return
 			}
+
 			watched := &writer{inner: w}
 			result := outcome.Run(r.Context(), l, name, func(ctx context.Context) error {
 				next.ServeHTTP(watched, r.WithContext(ctx))
 				return watched.result(ctx)
 			}, opts...)
+
+			// In both cases nothing was written, which net/http would send as 200.
 			if result.Verdict == outcome.NotBegun || result.Verdict == outcome.Stopped {
 				watched.refuse(result.Err)
 			}
@@ -92,6 +95,8 @@ func refuse(w http.ResponseWriter, err error) {
 			after = max(after, q.RetryAfter)
 		}
 	}
+
+	// Retry-After is rounded up, or the client would come back too early.
 	w.Header().Set("Retry-After", strconv.Itoa(int((after+time.Second-1)/time.Second)))
 	http.Error(w, http.StatusText(status), status)
 }

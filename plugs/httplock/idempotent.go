@@ -105,6 +105,7 @@ func IdempotentWithOptions(
 		locker: l, opts: withoutWait(opts), user: user, options: options,
 		store: store{answers: answers, locker: l, unsaved: make(map[string]*Answer)},
 	}
+
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions || r.Method == http.MethodTrace
@@ -142,6 +143,8 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		http.Error(w, fmt.Sprintf("%s must have 1 to %d bytes: send a new UUID, and the same one with each retry", KeyHeader, longestKey), http.StatusBadRequest)
 		return nil
 	}
+
+	// Keys are per user. All senders without one would get each other's responses.
 	user := m.user(r)
 	if user == "" && !m.options.AllowEmptyUser {
 		m.warnOnce.Do(func() {
@@ -151,6 +154,8 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		http.Error(w, KeyHeader+" needs a known user: authenticate", http.StatusForbidden)
 		return nil
 	}
+
+	// The digest needs the whole body before the handler runs, so the body is kept in memory.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(m.options.MaxRequestBytes)))
 	if large, ok := errtype.As[*http.MaxBytesError](err); ok {
 		http.Error(w, fmt.Sprintf("the body may have at most %d bytes", large.Limit), http.StatusRequestEntityTooLarge)
@@ -159,12 +164,14 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		http.Error(w, "the body ended early", http.StatusBadRequest)
 		return nil
 	}
+
 	c := &call{body: body}
 	c.key, c.lock = keysOf(m.options.Namespace, user, given)
 	c.asked.Request = digest(r.Method, r.URL.RequestURI(), string(body))
 	if parts, ok := digestMultipart(r.Header.Get("Content-Type"), body, deepestMultipart); ok {
 		c.asked.Multipart = digest(r.Method, r.URL.RequestURI(), parts)
 	}
+
 	// Request.BasicAuth verifies nothing, and a handler that checks the password is not called for a replay.
 	if name, password, ok := r.BasicAuth(); ok && name == user {
 		sum, err := pbkdf2.Key(sha256.New, password, []byte(digest(given, user)), passwordRounds, 16)
@@ -185,7 +192,7 @@ func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter,
 		if ctx.Err() == nil {
 			slog.Error("redlock: a request with an Idempotency-Key is refused, because of the store of answers", "error", err)
 		}
-		refuse(w, nil)
+		refuse(w, nil) // 503: the store cannot say whether the work was done, or has no room for its answer
 	case stored == nil:
 		return false
 	case stored.Verifier != "" && stored.Verifier != c.asked.Verifier:
@@ -205,6 +212,7 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 	defer cancel()
 	begin := context.AfterFunc(r.Context(), cancel) // nobody waits for the lock of a client that has gone
 	defer begin()
+
 	watched := &writer{inner: w, recording: newRecording(w, m.options.MaxAnswerBytes)}
 	defer watched.recording.release() // after the lock, and also for a panic
 
@@ -216,13 +224,17 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 			return redlock.ErrHeld
 		}
 		defer m.store.running.Delete(c.key)
+
 		if m.answerFromStore(ctx, watched, c) { // stored since the first check
 			return watched.result(ctx)
 		}
+
 		r := r.WithContext(ctx)
-		r.Body = io.NopCloser(bytes.NewReader(c.body))
+		r.Body = io.NopCloser(bytes.NewReader(c.body)) // admit has consumed the body
 		return m.serve(watched, r, next, c)
 	}, m.opts...)
+
+	// Only a request without an answer is refused. echo and gin may still write the handler's error after this returns.
 	if result.Err != nil && watched.status == 0 && !errors.Is(result.Err, errAnswersLater) {
 		watched.refuse(result.Err)
 	}
@@ -235,6 +247,9 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 		if !w.hasAnswered() {
 			return
 		}
+
+		// Under gin, a handler may propose a status and then panic before its work is done. Only ErrAbortHandler leaves
+		// that status standing. The panic is recovered only to be read, and goes on.
 		if !returned && w.isStatusProposed() {
 			cause := recover()
 			if cause != nil {
@@ -244,17 +259,20 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 				return // gin's Recovery replaces the status by 500
 			}
 		}
+
 		w.commit()
 		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
 		if !isFinal(w.status) || w.status >= http.StatusBadRequest && ctx.Err() != nil {
 			return
 		}
+
 		answer := w.recording.answer(c.asked, w.status)
 		if !returned { // httputil.ReverseProxy panics when either of its connections breaks during the body
 			answer = answer.Receipt()
 		}
 		m.store.put(ctx, c.key, answer)
 	}()
+
 	next.ServeHTTP(w, r)
 	returned = true
 	if err := w.result(ctx); err != nil {
@@ -268,6 +286,7 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 // middleware is lost, but not when the client disconnects.
 func withoutClient(request context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
+
 	held := request
 	if lease, ok := redlock.FromContext(request); ok {
 		held = lease.Context() // after a disconnect, the request's context cannot report a loss
@@ -278,9 +297,12 @@ func withoutClient(request context.Context) (context.Context, context.CancelFunc
 		}
 	}
 	stopRequest, stopHeld := context.AfterFunc(request, passOnLoss), context.AfterFunc(held, passOnLoss)
+
+	// WithoutCancel has dropped the deadline, too.
 	stopTimer := func() {}
 	if deadline, ok := request.Deadline(); ok {
 		ctx, stopTimer = context.WithDeadline(ctx, deadline)
 	}
+
 	return ctx, func() { stopRequest(); stopHeld(); stopTimer(); cancel(nil) }
 }

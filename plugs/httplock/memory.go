@@ -49,10 +49,13 @@ func NewMemoryWithLimits(lasting time.Duration, limits Limits) *Memory {
 func (m *Memory) Get(_ context.Context, key string) (*Answer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.expire()
 	if e, ok := m.byKey[key]; ok {
 		return e.answer, nil
 	}
+
+	// The limit of keys applies here, before the work. Put cannot refuse, since a retry would repeat work that is done.
 	if len(m.byKey) >= m.limits.Keys {
 		return nil, ErrFull
 	}
@@ -63,6 +66,7 @@ func (m *Memory) Get(_ context.Context, key string) (*Answer, error) {
 func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.expire()
 	e := &entry{key: key, answer: a, end: time.Now().Add(m.lasting)}
 	switch size := a.size(); {
@@ -73,6 +77,8 @@ func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 		e.bytes = size
 	}
 	m.byKey[key], m.order = e, append(m.order, e)
+
+	// The oldest answers give up their bytes but keep their keys, so that their retries get a receipt.
 	for m.bytes += e.bytes; m.bytes > m.limits.Bytes; m.shrunk++ {
 		if oldest := m.order[m.shrunk]; oldest.bytes > 0 {
 			m.bytes -= oldest.bytes
@@ -86,10 +92,11 @@ func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 func (m *Memory) expire() {
 	for m.lasting > 0 && len(m.order) > 0 && !time.Now().Before(m.order[0].end) {
 		oldest := m.order[0]
-		if m.byKey[oldest.key] == oldest {
+		if m.byKey[oldest.key] == oldest { // a later Put may have replaced the entry
 			delete(m.byKey, oldest.key)
 		}
+
 		m.shrunk, m.bytes = max(m.shrunk-1, 0), m.bytes-oldest.bytes
-		m.order[0], m.order = nil, m.order[1:]
+		m.order[0], m.order = nil, m.order[1:] // nil, or the array would keep the answer alive
 	}
 }

@@ -30,6 +30,7 @@ func (r *recording) noteHeader(final http.Header) {
 	if r == nil {
 		return
 	}
+
 	r.changed = make(http.Header)
 	for name := range r.front {
 		if _, ok := final[name]; !ok {
@@ -50,6 +51,7 @@ func (r *recording) write(p []byte) (int, error) {
 	if r.abandoned {
 		return r.client.Write(p)
 	}
+
 	r.body = append(r.body, p...)
 	if r.released {
 		_, _ = r.client.Write(p) // see excuse
@@ -71,6 +73,7 @@ func (r *recording) release() {
 	if r == nil || r.released {
 		return
 	}
+
 	r.released = true
 	if len(r.body) > 0 {
 		_, _ = r.client.Write(r.body) //nolint:gosec // the handler's own response; a client that disconnected will retry
@@ -88,6 +91,8 @@ func (r *recording) abandon() {
 // answer returns the response to store, without its cookies, or a receipt if the body was not recorded in full.
 func (r *recording) answer(asked Answer, status int) *Answer {
 	asked.Status, asked.Header, asked.Body = status, withoutCookies(r.changed), bytes.Clone(r.body)
+
+	// An adapter for gin may write past the recording. Only gin's own count then shows that there was a body.
 	gin, underGin := beneath[ginWriter](r.client)
 	if bypassed := underGin && gin.Size() > 0 && len(r.body) == 0; bypassed || r.abandoned || asked.isTruncated() || asked.size() > r.limit {
 		return asked.Receipt()

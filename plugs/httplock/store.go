@@ -37,6 +37,7 @@ func (s *store) get(ctx context.Context, key string) (*Answer, error) {
 	if answer != nil {
 		return answer, nil
 	}
+
 	answer, err := s.answers.Get(ctx, key)
 	switch {
 	case err != nil:
@@ -57,6 +58,7 @@ func (s *store) put(ctx context.Context, key string, answer *Answer) {
 	if err == nil {
 		return
 	}
+
 	slog.Error("redlock: an answer could not be stored; trying again in the background", "error", err)
 	s.setUnsaved(key, answer)
 	lease, _ := redlock.FromContext(ctx)
@@ -64,6 +66,8 @@ func (s *store) put(ctx context.Context, key string, answer *Answer) {
 	if err != nil {
 		slog.Error("redlock: until that answer is stored, another server may carry out its request again", "error", err)
 	}
+
+	// Once the answer is stored, the ticket is redeemed only to release the lock before the hour is over.
 	go func() {
 		defer s.clearUnsaved(key)
 		if err := s.keepTrying(ctx, key, answer); err != nil {
@@ -82,6 +86,7 @@ func (s *store) keepTrying(ctx context.Context, key string, answer *Answer) erro
 			return redlock.ErrClosed
 		case <-time.After(saveAgain):
 		}
+
 		err := s.putOnce(ctx, key, answer)
 		if err != nil && time.Since(since) >= receiptAfter {
 			err = s.putOnce(ctx, key, answer.Receipt())

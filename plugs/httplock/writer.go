@@ -34,6 +34,7 @@ func beneath[T any](w http.ResponseWriter) (found T, ok bool) {
 		if ok {
 			return found, true
 		}
+
 		wrapper, wraps := w.(interface{ Unwrap() http.ResponseWriter })
 		if !wraps {
 			return found, false
@@ -103,16 +104,19 @@ func (w *writer) WriteHeader(status int) {
 	if w.refused {
 		return
 	}
+
 	gin, underGin := beneath[ginWriter](w.inner)
 	if underGin && gin.Size() >= 0 { // gin has sent the status that was proposed before
 		w.commit()
 	}
+
 	if !w.committed && (status >= http.StatusOK || status == http.StatusSwitchingProtocols) { // the others are notices
 		w.status = status
 		if !underGin {
 			w.commit()
 		}
 	}
+
 	w.inner.WriteHeader(status)
 }
 
@@ -121,6 +125,7 @@ func (w *writer) Write(p []byte) (int, error) {
 	if w.refused {
 		return len(p), nil
 	}
+
 	w.beginBody()
 	if w.recording == nil {
 		return w.inner.Write(p)
@@ -144,6 +149,9 @@ func (w *writer) ReadFrom(r io.Reader) (int64, error) {
 	if inner, ok := w.inner.(io.ReaderFrom); ok && w.committed && w.recording == nil {
 		return inner.ReadFrom(r)
 	}
+
+	// The struct hides ReadFrom, which io.Copy would call again. io.Copy also commits the answer only with its first byte,
+	// so a source that fails before that leaves the status open.
 	n, err := io.Copy(struct{ io.Writer }{w}, r)
 	if err != nil && w.committed { // the body broke off
 		w.recording.abandon()
@@ -163,12 +171,12 @@ func (w *writer) Flush() { _ = w.FlushError() }
 
 // Hijack serves handlers that ask for an [http.Hijacker]. To take the connection counts as an answer.
 func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	w.recording.release()
+	w.recording.release() // what was held back cannot be written once the connection is taken
 	conn, buffer, err := http.NewResponseController(w.inner).Hijack()
 	if err == nil {
 		w.status = cmp.Or(w.status, http.StatusSwitchingProtocols)
 		w.commit()
-		w.recording.abandon()
+		w.recording.abandon() // the recording does not see what the handler writes to the connection
 	}
 	return conn, buffer, err
 }
@@ -187,6 +195,7 @@ func (w *writer) CloseNotify() <-chan bool {
 	if w.recording != nil {
 		return make(chan bool)
 	}
+
 	if notifier, ok := beneath[interface{ CloseNotify() <-chan bool }](w.inner); ok {
 		return notifier.CloseNotify()
 	}

@@ -41,6 +41,7 @@ func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...
 		if name == "" {
 			return work(ctx)
 		}
+
 		again, err := tasks.Do(ctx, name, work)
 		if again {
 			return river.JobSnooze(time.Second + rand.N(time.Second)) // a pause, which bounds no round trip

@@ -62,6 +62,7 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 		keysSet, _ := setsOf(key)
 		keys = pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
 	}
+
 	_, err := pipe.Exec(ctx) // an error of the count alone is no reason to refuse a request
 	switch {
 	case err != nil && get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
@@ -83,12 +84,16 @@ func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) 
 	if err != nil {
 		return err
 	}
+
 	if err := a.client.Set(ctx, key, text, a.lasting).Err(); err != nil {
 		return err
 	}
+
 	if a.limits == nil { // an answer that is counted could be displaced by a store with limits
 		return nil
 	}
+
+	// A failed count is no failed Put, or the middleware would keep the lock and write the stored answer again.
 	if err := a.count(ctx, key, len(text)); err != nil {
 		slog.Warn("redlock: an answer is stored, but the limits of the store could not be applied; "+
 			"they need scripts and sorted sets on the keys idempotency:*", "error", err)
@@ -107,12 +112,15 @@ func (a *Answers) count(ctx context.Context, key string, size int) error {
 	if err != nil {
 		return err
 	}
+
 	reads, writes := a.client.Pipeline(), a.client.Pipeline()
 	gets := make([]*redis.StringCmd, len(displaced))
 	for i, key := range displaced {
 		gets[i] = reads.Get(ctx, key)
 	}
 	_, _ = reads.Exec(ctx) // each command has its own error
+
+	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
 	var failed error
 	for i, key := range displaced {
 		if receipt, err := receiptOf(gets[i]); err == nil {

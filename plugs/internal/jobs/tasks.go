@@ -44,6 +44,9 @@ func (t *Tasks) Do(ctx context.Context, name string, handler func(context.Contex
 		wait = 0
 	}
 	again, err = t.attempt(ctx, name, handler, slices.Concat([]redlock.LockOption{redlock.WithWait(wait)}, t.opts))
+
+	// Only a task that has waited marks the lock as crowded. Otherwise a backlog could renew the mark, and no task would
+	// wait again.
 	if again && wait > 0 {
 		if _, crowded := t.crowded.LoadOrStore(name, true); !crowded {
 			time.AfterFunc(patience, func() { t.crowded.Delete(name) })
@@ -61,6 +64,8 @@ func (t *Tasks) Insist(ctx context.Context, name string, handler func(context.Co
 		if !again {
 			return false, err
 		}
+
+		// A closed Locker refuses at once, so the loop would spin without this pause.
 		select {
 		case <-ctx.Done():
 			return true, err
@@ -76,11 +81,14 @@ func (t *Tasks) attempt(ctx context.Context, name string, handler func(context.C
 		returned = handler(ctx)
 		return returned
 	}
+
+	// Without WithRerun a failed run would use up the period, and the task's retry would not reach the handler.
 	result := outcome.Run(ctx, t.locker, name, work, append(slices.Clone(opts), redlock.WithRerun())...)
 	// Options are opaque, so only this refusal, which asks no node, tells that they have no period.
 	if wrong, ok := errtype.As[*redlock.ConfigError](result.Err); ok && result.Verdict == outcome.NotBegun && wrong.What == "rerun" {
 		result = outcome.Run(ctx, t.locker, name, work, opts...)
 	}
+
 	switch {
 	case result.Verdict == outcome.NotBegun:
 		return judgeRefusal(name, result.Err)

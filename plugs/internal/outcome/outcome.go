@@ -59,6 +59,8 @@ func Run(ctx context.Context, l *redlock.Locker, name string, handler func(conte
 		lease, _ = redlock.FromContext(ctx)
 		log = events.LogOf(ctx)
 		err := handler(ctx)
+
+		// Both are read before the release: a later loss has not stopped the handler, and RecordSuccess needs this record.
 		result = Judge(ctx, err)
 		run, _ = lease.Record()
 		return err
@@ -66,7 +68,9 @@ func Run(ctx context.Context, l *redlock.Locker, name string, handler func(conte
 	if lease == nil {
 		return Result{Verdict: NotBegun, Err: err}
 	}
-	// The handler's own error may be the loss of another lock.
+
+	// The error of Do also has a loss that only the release found. It counts only after a success, since the handler's
+	// own error may be the loss of another lock.
 	if lost, ok := errtype.As[*redlock.LostError](err); ok && result.Verdict == Succeeded {
 		result.Lost = lost
 	} else if lost, ok := errtype.As[*redlock.LostError](lease.Err()); ok {
@@ -75,6 +79,7 @@ func Run(ctx context.Context, l *redlock.Locker, name string, handler func(conte
 	if result.Lost == nil {
 		return result
 	}
+
 	log.Warn("handler "+string(result.Verdict), "redlock: a lock was lost under its handler, whose work may have overlapped with another holder's",
 		"name", name, "handler", string(result.Verdict), "error", result.Lost)
 	if result.Verdict == Succeeded {

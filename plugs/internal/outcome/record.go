@@ -30,13 +30,17 @@ func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redl
 	if run.Outcome != redlock.RunRunning && run.Outcome != redlock.RunSucceeded {
 		return
 	}
+
+	// The work is done, so its record must not depend on the caller's context, which may end before the lock is free.
 	ctx = context.WithoutCancel(ctx)
 	if !tryToRecord(ctx, l, name, run, opts, 0) {
 		return
 	}
+
 	go func() { // if it gives up, the run reads as lost, which the log has said
-		pace := time.NewTicker(shortestPeriod)
+		pace := time.NewTicker(shortestPeriod) // a try that finds no quorum may return at once
 		defer pace.Stop()
+
 		until := time.Now().Add(max(leastPatience, run.Period/20))
 		for tryToRecord(ctx, l, name, run, opts, shortestPeriod) && time.Now().Before(until) {
 			<-pace.C
@@ -46,10 +50,15 @@ func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redl
 
 // tryToRecord records an empty run for the tick of run and the rest of its period. again says that a later try may succeed.
 func tryToRecord(ctx context.Context, l *redlock.Locker, name string, run redlock.RunRecord, opts []redlock.LockOption, wait time.Duration) (again bool) {
+	// The caller's min hold and waits are meant for the job. The empty run needs no hold, and RecordSuccess paces the
+	// tries.
 	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait), redlock.WithQuorumWait(0))
 	if !run.Tick.IsZero() {
 		opts = append(opts, redlock.WithTick(run.Tick))
 	}
+
+	// The record gets only the rest of the period. A whole one would reach into the next period, whose run would be
+	// skipped.
 	if run.Period > 0 {
 		left := run.Period - time.Since(run.Start)
 		if left < shortestPeriod && run.Tick.IsZero() {
@@ -57,6 +66,7 @@ func tryToRecord(ctx context.Context, l *redlock.Locker, name string, run redloc
 		}
 		opts = append(opts, redlock.WithOncePer(max(shortestPeriod, left)))
 	}
+
 	err := l.Do(ctx, name, func(context.Context) error { return nil }, opts...)
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }

@@ -12,6 +12,7 @@ func Resolve(lasting time.Duration) time.Duration {
 	if lasting <= 0 {
 		return 0
 	}
+
 	if lasting < time.Second {
 		slog.Warn("redlock: a store of answers keeps them for less than a second, so retries will repeat the work: "+
 			"pass a duration such as 24*time.Hour", "lasting", lasting)

@@ -119,6 +119,7 @@ func (s *Stage) Handle(ctx context.Context) error {
 	if s.calls.Add(1) > 1 {
 		return nil
 	}
+
 	s.meetFate(ctx)
 	switch s.cell.Act {
 	case Fails:
@@ -141,6 +142,7 @@ func (s *Stage) meetFate(ctx context.Context) {
 		s.tb.Error("the handler's context has no lease")
 		return
 	}
+
 	var err error
 	switch s.cell.Fate {
 	case Kept:
@@ -160,5 +162,6 @@ func (s *Stage) meetFate(ctx context.Context) {
 	if err != nil {
 		s.tb.Errorf("%s: %v", s.cell.Fate, err)
 	}
+
 	<-ctx.Done()
 }
