@@ -48,6 +48,8 @@ func deployment() (*redlock.Locker, asynq.RedisClientOpt, func()) {
 func TestTasksOfOneNameRunInTurn(t *testing.T) {
 	l, redis, stop := deployment()
 	defer stop()
+
+	// The first task keeps the lock until another one was refused, so at least one task has to go back.
 	const tasks = 20
 	var inside, overlaps, done, refused atomic.Int32
 	all := make(chan struct{})
@@ -67,6 +69,7 @@ func TestTasksOfOneNameRunInTurn(t *testing.T) {
 		}
 		return nil
 	})
+
 	for range 2 {
 		s := asynq.NewServer(redis, asynq.Config{
 			Concurrency: 5, LogLevel: asynq.FatalLevel, IsFailure: asynqlock.IsFailure,
@@ -82,12 +85,14 @@ func TestTasksOfOneNameRunInTurn(t *testing.T) {
 		require.NoError(t, s.Start(mux))
 		defer s.Shutdown()
 	}
+
 	client := asynq.NewClient(redis)
 	defer client.Close()
 	for range tasks {
 		_, err := client.Enqueue(asynq.NewTask("same", nil), asynq.MaxRetry(1))
 		require.NoError(t, err)
 	}
+
 	select {
 	case <-all:
 	case <-time.After(30 * time.Second):
@@ -97,7 +102,7 @@ func TestTasksOfOneNameRunInTurn(t *testing.T) {
 	require.Positive(t, refused.Load())
 }
 
-func TestWhatIsNoTurnIsAFailure(t *testing.T) {
+func TestNotYetError_IsNoFailureAndIsRetriedSoon(t *testing.T) {
 	notYet := &asynqlock.NotYetError{Name: "x", Err: redlock.ErrHeld}
 	require.False(t, asynqlock.IsFailure(notYet))
 	require.False(t, asynqlock.IsFailure(nil))
@@ -113,6 +118,8 @@ func TestWhatIsNoTurnIsAFailure(t *testing.T) {
 func TestTheLastTryWaitsForItsTurn(t *testing.T) {
 	l, redis, stop := deployment()
 	defer stop()
+
+	// The lock is held for the first 200 ms of the task's only try.
 	ended := make(chan error, 1)
 	h := asynqlock.OneAtATime(l, (*asynq.Task).Type, redlock.WithWait(0))(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return nil }))
 	s := asynq.NewServer(redis, asynq.Config{LogLevel: asynq.FatalLevel, IsFailure: asynqlock.IsFailure, TaskCheckInterval: 10 * time.Millisecond})
@@ -126,6 +133,7 @@ func TestTheLastTryWaitsForItsTurn(t *testing.T) {
 		return err
 	})))
 	defer s.Shutdown()
+
 	client := asynq.NewClient(redis)
 	defer client.Close()
 	_, err := client.Enqueue(asynq.NewTask("same", nil), asynq.MaxRetry(0))
@@ -144,6 +152,7 @@ func TestATaskIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 			}
 			return nil
 		}))
+
 	task := asynq.NewTask("report", nil)
 	require.ErrorIs(t, h.ProcessTask(t.Context(), task), redlock.ErrDone, "the handler's own error")
 	require.NoError(t, h.ProcessTask(t.Context(), task))
@@ -151,7 +160,7 @@ func TestATaskIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 	require.Equal(t, 2, calls)
 }
 
-func TestAStoppedHandlerMayGiveOrders(t *testing.T) {
+func TestOneAtATime_PassesOnSkipRetryAndRevokeTaskAfterALoss(t *testing.T) {
 	for _, order := range []error{asynq.SkipRetry, asynq.RevokeTask} {
 		l, _ := redlocktest.NewLocker(t, 1)
 		err := asynqlock.OneAtATime(l, (*asynq.Task).Type)(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error {

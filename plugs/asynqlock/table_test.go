@@ -79,13 +79,16 @@ func (q *testQueue) awaitCompleted(id string) (task *asynq.TaskInfo) {
 func (q *testQueue) play(cell outcometest.Cell, taskOpts []asynq.Option, opts ...redlock.LockOption) *outcometest.Stage {
 	stage := outcometest.NewStage(q.t, cell)
 	id := q.enqueue(taskOpts...)
+
 	returned := make(chan struct{})
 	once := sync.OnceFunc(func() { close(returned) })
 	server := q.serve(stage.Locker, func(ctx context.Context) error { defer once(); return stage.Handle(ctx) }, opts...)
+
 	if <-returned; cell.Fate.EndsLocker() {
 		server.Shutdown()
 		q.serve(stage.Successor, stage.Handle, opts...)
 	}
+
 	task := q.awaitCompleted(id)
 	want := map[outcome.Verdict]struct{ calls, retried int }{outcome.Succeeded: {1, 0}, outcome.Failed: {2, 1}, outcome.Stopped: {2, 0}}[cell.Want]
 	require.Equal(q.t, want.calls, stage.Calls(), "calls of the handler")
@@ -94,13 +97,14 @@ func (q *testQueue) play(cell outcometest.Cell, taskOpts []asynq.Option, opts ..
 }
 
 // The cells mostly wait, so all three kinds of task play them at once.
-func TestTheTable(t *testing.T) {
+func TestOneAtATime_OnlyAFailureUsesUpARetry(t *testing.T) {
 	testmain.Long(t)
 	_, redis, stop := deployment()
 	defer stop()
 	all := outcometest.Cells()
 	var kinds sync.WaitGroup
 	defer kinds.Wait()
+
 	kind := func(name string, cells []outcometest.Cell, play func(*testQueue, outcometest.Cell)) {
 		kinds.Go(func() {
 			t.Run(name, func(t *testing.T) {
@@ -108,6 +112,7 @@ func TestTheTable(t *testing.T) {
 			})
 		})
 	}
+
 	kind("defaults", all, func(q *testQueue, cell outcometest.Cell) { q.play(cell, nil) })
 	kind("a period", all, (*testQueue).playWithAPeriod)
 	kind("no retry left", slices.DeleteFunc(outcometest.Cells(), func(c outcometest.Cell) bool { return c.Want == outcome.Failed }),
@@ -120,6 +125,7 @@ func (q *testQueue) playWithAPeriod(cell outcometest.Cell) {
 	if cell.Want == outcome.Succeeded && !cell.CountsAsDone() {
 		return
 	}
+
 	require.Eventually(q.t, func() bool { run, _ := stage.Successor.LastRun(q.t.Context(), "charge"); return run != nil }, atMost, poll)
 	calls := stage.Calls()
 	q.awaitCompleted(q.enqueue())
@@ -135,6 +141,7 @@ func TestShortTasksOfOneNameDoNotGoBack(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			return nil
 		}))
+
 		var workers sync.WaitGroup
 		for range 20 {
 			workers.Go(func() { assert.NoError(t, handler.ProcessTask(t.Context(), asynq.NewTask("charge", nil))) })

@@ -64,6 +64,7 @@ func TestOneReplicaPerTick(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
 				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
 				time.Sleep(30 * time.Second) // so that no host begins before a tick and another behind it
+
 				var runs atomic.Int32
 				minutely, err := cron.ParseStandard("* * * * *")
 				require.NoError(t, err)
@@ -74,6 +75,7 @@ func TestOneReplicaPerTick(t *testing.T) {
 					c.Start()
 					defer c.Stop()
 				}
+
 				time.Sleep(100 * time.Minute)
 				require.Equal(t, want, runs.Load())
 			})
@@ -81,7 +83,7 @@ func TestOneReplicaPerTick(t *testing.T) {
 	}
 }
 
-func TestTheLoggerIsTold(t *testing.T) {
+func TestJob_LogsErrorsSkipsAndLosses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
 		var told notes
@@ -117,6 +119,7 @@ func TestLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
 		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+
 		var runs [2]atomic.Int32
 		var stops []context.CancelFunc
 		ended := make(chan error, 2)
@@ -128,12 +131,15 @@ func TestLead(t *testing.T) {
 			go func() { ended <- cronlock.Lead(ctx, election.New(nodes.NewLocker(t), "schedule"), c) }()
 			time.Sleep(10 * time.Second)
 		}
+
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, []int32{10, 0}, []int32{runs[0].Load(), runs[1].Load()})
+
 		stops[0]()
 		require.ErrorIs(t, <-ended, context.Canceled)
 		time.Sleep(10*time.Minute + time.Second)
 		require.Equal(t, []int32{10, 10}, []int32{runs[0].Load(), runs[1].Load()})
+
 		stops[1]()
 		require.ErrorIs(t, <-ended, context.Canceled)
 	})
@@ -144,6 +150,7 @@ func TestIntervalJobsOncePerPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
 		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+
 		var runs atomic.Int32
 		var said shared
 		for range 3 {
@@ -157,11 +164,13 @@ func TestIntervalJobsOncePerPeriod(t *testing.T) {
 			defer c.Stop()
 			time.Sleep(5 * time.Minute)
 		}
+
+		// The first host runs all its 100 ticks. The two others skip the 99 that each of them has had by then.
 		time.Sleep(100*15*time.Minute - 14*time.Minute)
 		require.EqualValues(t, 100, runs.Load())
 		said.mu.Lock()
 		defer said.mu.Unlock()
 		require.Empty(t, said.errors)
-		require.Positive(t, said.skips)
+		require.Equal(t, 2*99, said.skips)
 	})
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Three hosts share one Redis, which is down from just before a full hour. The runs of the next 150 s are counted.
-func TestARunInAnOutage(t *testing.T) {
+func TestOutage_OnlyARunWithATickOrPeriodWaitsForAQuorum(t *testing.T) {
 	const hourly = "0 * * * *"
 	type add func(host *cron.Cron, l *redlock.Locker, log cron.Logger, work func(context.Context) error) (cron.EntryID, error)
 	withTicks := func(spec string, opts ...redlock.LockOption) add {
@@ -29,6 +29,7 @@ func TestARunInAnOutage(t *testing.T) {
 			return host.AddJob(hourly, cronlock.Job(l, "job", time.Second, log, work, opts...))
 		}
 	}
+
 	for name, c := range map[string]struct {
 		add  add
 		down time.Duration
@@ -47,6 +48,7 @@ func TestARunInAnOutage(t *testing.T) {
 				hour := time.Now().Truncate(time.Hour).Add(time.Hour)
 				time.Sleep(time.Until(hour) - time.Second)
 				_, nodes := redlocktest.NewLocker(t, 1)
+
 				var mu sync.Mutex
 				var ticks []time.Duration
 				var said shared
@@ -64,10 +66,13 @@ func TestARunInAnOutage(t *testing.T) {
 					host.Start()
 					defer func() { <-host.Stop().Done() }()
 				}
+
+				// The outage begins a second before the full hour, and ends c.down after it.
 				nodes.At(0).Kill()
 				time.Sleep(time.Second + c.down)
 				nodes.At(0).Start()
 				time.Sleep(150*time.Second - c.down)
+
 				mu.Lock()
 				defer mu.Unlock()
 				require.Equal(t, c.want, ticks)

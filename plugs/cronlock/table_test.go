@@ -16,7 +16,7 @@ import (
 )
 
 // The cell is played at a tick. A minute later the successor asks for the same tick, by hand.
-func TestTheTable(t *testing.T) {
+func TestAddJob_LogsTroubleAndRerunsAllButASuccess(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -27,11 +27,13 @@ func TestTheTable(t *testing.T) {
 					require.NoError(t, err)
 					return c
 				}
+
 				var logger shared
 				first := add(stage.Locker, &logger)
 				first.Start()
 				time.Sleep(3*time.Hour + time.Minute)
 				<-first.Stop().Done()
+
 				told := errors.Join(logger.errors...)
 				require.Equal(t, cell.Want == outcome.Succeeded && !cell.Fate.IsLoss(), told == nil, told)
 				require.Equal(t, cell.Act == outcometest.Fails || cell.Act == outcometest.Panics, errors.Is(told, outcometest.ErrOwn), told)

@@ -43,6 +43,7 @@ func TestEachTickRunsOnce(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	require.NoError(t, err)
 	inBerlin, inUTC := cron.WithLocation(berlin), cron.WithLocation(time.UTC)
+
 	for name, c := range map[string]struct {
 		spec    string
 		options []cron.Option
@@ -75,6 +76,7 @@ func TestEachTickRunsOnce(t *testing.T) {
 				require.NoError(t, err)
 				time.Sleep(time.Until(from))
 				_, nodes := redlocktest.NewLocker(t, 3)
+
 				var mu sync.Mutex
 				var runs []string
 				var said shared
@@ -92,12 +94,15 @@ func TestEachTickRunsOnce(t *testing.T) {
 					host.Start()
 					hosts = append(hosts, host)
 				}
+
+				// The late hosts may still have a run to make when their schedules stop.
 				time.Sleep(c.lasts)
 				for _, host := range hosts {
 					host.Stop()
 				}
 				time.Sleep(c.late)
 				synctest.Wait()
+
 				mu.Lock()
 				defer mu.Unlock()
 				require.Equal(t, c.want, runs)
@@ -114,6 +119,7 @@ func TestARunByHandReadsACustomScheduleInTheCronsLocation(t *testing.T) {
 		schedule := cron.New(cron.WithLocation(zone), cron.WithParser(noon{}))
 		id, err := cronlock.AddJob(schedule, "noon", l, "job", cron.DiscardLogger, func(context.Context) error { return nil })
 		require.NoError(t, err)
+
 		schedule.Entry(id).Job.Run()
 		status, err := l.Job(t.Context(), "job")
 		require.NoError(t, err)
@@ -127,12 +133,13 @@ func TestAddJobRefusesWhatHasNoTicks(t *testing.T) {
 	_, err := cronlock.AddJob(schedule, "@every 15m", l, "job", cron.DiscardLogger, nil)
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.ErrorContains(t, err, "cronlock.Lead")
+
 	_, err = cronlock.AddJob(schedule, "at three", l, "job", cron.DiscardLogger, nil)
-	require.Error(t, err)
+	require.ErrorContains(t, err, "expected exactly 5 fields", "the parser's own error")
 	require.Empty(t, schedule.Entries())
 }
 
-func TestTroubleIsNoSkip(t *testing.T) {
+func TestAddJob_LogsFailedMissedAndOverdueRunsAsErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := redlocktest.NewLocker(t, 3)
 		var told notes
@@ -148,6 +155,7 @@ func TestTroubleIsNoSkip(t *testing.T) {
 			require.Len(t, told.errors, 1)
 			return told.errors[0]
 		}
+
 		good, broken := job(func(context.Context) error { return nil }), errors.New("broken")
 		job(func(context.Context) error { return broken }).Run()
 		require.ErrorIs(t, only(), broken)

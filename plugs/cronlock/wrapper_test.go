@@ -20,12 +20,14 @@ func TestEachJobOfAChainRunsOncePerTick(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		nodes.At(0).Delay(5 * time.Millisecond)
 		time.Sleep(30 * time.Second) // so that no host begins before a tick and another behind it
+
 		jobs := []struct {
 			spec  string
 			takes time.Duration
 			want  int32
 		}{{"*/10 * * * *", 0, 6}, {"5-59/10 * * * *", 20 * time.Second, 6}, {"* * * * *", 0, 60}, {"* * * * *", 30 * time.Second, 60}}
 		runs := make([]atomic.Int32, len(jobs))
+
 		var hosts []*cron.Cron
 		for host := range 3 {
 			c := cron.New(cron.WithChain(cronlock.Wrapper(nodes.NewLocker(t), "jobs", 5*time.Second, cron.DiscardLogger)))
@@ -38,11 +40,14 @@ func TestEachJobOfAChainRunsOncePerTick(t *testing.T) {
 			c.Start()
 			hosts = append(hosts, c)
 		}
+
+		// The two minutes let the last jobs end, and their spread pass.
 		time.Sleep(time.Hour)
 		for _, c := range hosts {
 			c.Stop()
 		}
 		time.Sleep(2 * time.Minute)
+
 		for i, job := range jobs {
 			require.Equal(t, job.want, runs[i].Load(), job)
 		}
@@ -52,7 +57,7 @@ func TestEachJobOfAChainRunsOncePerTick(t *testing.T) {
 	})
 }
 
-func TestTheLoggerOfAChainIsTold(t *testing.T) {
+func TestWrapper_LogsALossAndASharedPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		var told notes
@@ -60,6 +65,7 @@ func TestTheLoggerOfAChainIsTold(t *testing.T) {
 		loses := wrap(cron.FuncJob(func() { nodes.At(0).Forget(); time.Sleep(time.Minute) }))
 		runs := 0
 		next := wrap(cron.FuncJob(func() { runs++ }))
+
 		loses.Run()
 		next.Run()
 		require.Len(t, told.errors, 1, "the next job has a new lease")
@@ -84,6 +90,7 @@ func TestAJobRunsWithinTheSpreadOfAnother(t *testing.T) {
 		runs := 0
 		count := cron.FuncJob(func() { runs++ })
 		first, second := wrap(count), wrap(count)
+
 		first.Run()
 		time.Sleep(time.Second)
 		second.Run()
@@ -104,10 +111,13 @@ func TestTheJobsOfAWrapperRunInTurn(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 			inside.Add(-1)
 		}
+
 		id, err := c.AddFunc("* * * * *", backup)
 		require.NoError(t, err)
 		_, err = c.AddFunc("0 3 * * *", func() {})
 		require.NoError(t, err)
+
+		// The backup is replaced while its first run lasts.
 		c.Start()
 		time.Sleep(90 * time.Second)
 		c.Remove(id)
@@ -115,6 +125,7 @@ func TestTheJobsOfAWrapperRunInTurn(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(5 * time.Minute)
 		<-c.Stop().Done()
+
 		require.Zero(t, overlaps.Load())
 		require.EqualValues(t, 2, runs.Load(), "a job that waits skips its next ticks")
 	})
@@ -126,12 +137,14 @@ func TestAJobThatWaitedDoesNotBeginWithoutTheLock(t *testing.T) {
 		told := make(chan error, 2)
 		wrap := cronlock.Wrapper(l, "jobs", 0, errorsTo{cron.DiscardLogger, told})
 		long, waits := wrap(cron.FuncJob(func() { time.Sleep(time.Minute) })), wrap(cron.FuncJob(func() { t.Error("it has begun") }))
+
 		go long.Run()
 		time.Sleep(time.Second)
 		go waits.Run()
 		time.Sleep(time.Second)
 		nodes.At(0).Forget()
 		time.Sleep(2 * time.Minute)
+
 		require.Len(t, told, 2)
 		require.ErrorIs(t, <-told, redlock.ErrLost)
 		require.ErrorIs(t, <-told, redlock.ErrLost)
@@ -156,10 +169,12 @@ func TestTheLastJobOfAWrapperReleasesBeforeItReturns(t *testing.T) {
 		job := cron.FuncJob(func() { runs++; time.Sleep(time.Minute) })
 		wrap(job)
 		wrapped := wrap(job)
+
 		for range 10 {
 			wrapped.Run()
 		}
 		require.NoError(t, l.Close())
+
 		require.Equal(t, 10, runs)
 		status, err := nodes.NewLocker(t).Inspect(t.Context(), "jobs")
 		require.NoError(t, err)
@@ -189,9 +204,11 @@ func TestAWrapperWithSeveralJobsRecordsTheirRuns(t *testing.T) {
 					}
 				})
 				first, retry := chain.Then(report), chain.Then(report)
+
 				first.Run()
 				retry.Run()
 				require.Equal(t, 1, runs, "within the spread")
+
 				time.Sleep(time.Hour)
 				retry.Run()
 				time.Sleep(time.Minute)
@@ -201,17 +218,19 @@ func TestAWrapperWithSeveralJobsRecordsTheirRuns(t *testing.T) {
 	}
 }
 
-func TestAChainWithALongTTL(t *testing.T) {
+func TestWrapper_ReleasesALostLeaseAfterTheSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		wrap := cronlock.Wrapper(l, "jobs", time.Minute, cron.DiscardLogger, redlock.WithTTL(time.Hour))
 		loses := wrap(cron.FuncJob(func() { nodes.At(0).Hang(); time.Sleep(20 * time.Second); nodes.At(0).Resume() }))
 		runs := 0
 		next := wrap(cron.FuncJob(func() { runs++ }))
+
 		loses.Run()
 		time.Sleep(30 * time.Second)
 		next.Run()
 		require.Zero(t, runs, "the keys of the lost lease stay for the spread")
+
 		time.Sleep(15 * time.Second)
 		next.Run()
 		require.Equal(t, 1, runs, "and not for the TTL")

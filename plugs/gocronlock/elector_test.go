@@ -44,6 +44,7 @@ func TestAJobThatStartsAtOnceRunsOnOneHost(t *testing.T) {
 				for i := range 3 {
 					nodes.At(i).Delay(delay)
 				}
+
 				var runs atomic.Int32
 				var electors []*gocronlock.Elector
 				for _, l := range hosts {
@@ -52,11 +53,13 @@ func TestAJobThatStartsAtOnceRunsOnOneHost(t *testing.T) {
 					schedule(t, elector, 24*time.Hour, func(context.Context) { runs.Add(1) })
 					time.Sleep(apart)
 				}
+
 				time.Sleep(time.Minute)
 				for _, elector := range electors { // no run is left waiting for a later term
 					require.NoError(t, elector.Close())
 					time.Sleep(time.Minute)
 				}
+
 				require.EqualValues(t, 1, runs.Load(), "hosts %v apart, nodes %v away", apart, delay)
 			})
 		}
@@ -86,16 +89,19 @@ func TestAJobsContextEndsWithTheTerm(t *testing.T) {
 		ctx, cancel := elector.Context(t.Context())
 		lease, _ := redlock.FromContext(ctx)
 		require.NotZero(t, lease.Fence())
+
 		nodes.At(0).Forget()
 		<-ctx.Done()
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
+		// A job may call cancel twice.
 		cancel()
 		cancel()
 
 		synctest.Wait()
 		ctx, cancel = elector.Context(t.Context())
 		defer cancel()
-		require.Error(t, ctx.Err(), "nobody leads in the quarantine")
+		require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased, "nobody leads in the quarantine")
+
 		time.Sleep(time.Minute)
 		require.NoError(t, elector.IsLeader(t.Context()))
 	})
@@ -107,6 +113,8 @@ func TestASuccessorLeadsWhenTheJobsHaveStopped(t *testing.T) {
 		old := stand(t, l)
 		require.NoError(t, old.IsLeader(t.Context()))
 		successor := stand(t, nodes.NewLocker(t))
+
+		// The job takes a minute to stop. Neither host leads meanwhile.
 		whileStopping := make(chan error, 2)
 		schedule(t, old, time.Hour, func(ctx context.Context) {
 			ctx, cancel := old.Context(ctx)
@@ -116,10 +124,12 @@ func TestASuccessorLeadsWhenTheJobsHaveStopped(t *testing.T) {
 			whileStopping <- old.IsLeader(t.Context())
 			whileStopping <- successor.IsLeader(t.Context())
 		})
+
 		time.Sleep(time.Second)
 		require.NoError(t, l.Shutdown(t.Context()))
 		require.ErrorIs(t, <-whileStopping, gocronlock.ErrNotLeader)
 		require.ErrorIs(t, <-whileStopping, gocronlock.ErrNotLeader)
+
 		time.Sleep(time.Second)
 		require.NoError(t, successor.IsLeader(t.Context()))
 	})
@@ -140,6 +150,7 @@ func TestALockInsideTheTaskOutlastsTheTerm(t *testing.T) {
 			})
 			time.Sleep(time.Second)
 		}
+
 		require.NoError(t, electors[0].Close())
 		time.Sleep(10 * time.Minute)
 		require.NoError(t, electors[1].IsLeader(t.Context()))
@@ -155,11 +166,12 @@ func TestAJobsContextEndsWhenTheHostResigns(t *testing.T) {
 		elector := gocronlock.Stand(signal, election.New(l, "scheduler"))
 		require.NoError(t, elector.IsLeader(t.Context()))
 		ctx, cancel := elector.Context(t.Context())
+
 		stop()
 		synctest.Wait()
 		stopped := ctx.Err()
 		cancel()
 		require.NoError(t, elector.Close())
-		require.Error(t, stopped)
+		require.ErrorIs(t, stopped, context.Canceled)
 	})
 }

@@ -86,6 +86,7 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
 				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+
 				var r runs
 				start := time.Now().Truncate(time.Minute).Add(30 * time.Second)
 				for i := range 3 {
@@ -94,6 +95,7 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 					s := replica(t, gocron.CronJob("* * * * *", false), r.add, gocron.WithClock(clock), gocron.WithDistributedLocker(locks))
 					defer func() { require.NoError(t, s.Shutdown()) }()
 				}
+
 				time.Sleep(time.Until(start.Add(200 * time.Minute)))
 				synctest.Wait()
 				require.Equal(t, each(c.want, 200), r.since(start, time.Minute, 200))
@@ -107,6 +109,7 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 func TestIntervalJobNeedsAnElector(t *testing.T) {
 	testmain.Long(t)
 	const interval, intervals = 15 * time.Minute, 5
+
 	for name, c := range map[string]struct {
 		option func(l *redlock.Locker) (gocron.SchedulerOption, func() error)
 		want   int
@@ -123,6 +126,7 @@ func TestIntervalJobNeedsAnElector(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
 				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+
 				var r runs
 				for range 3 {
 					option, end := c.option(nodes.NewLocker(t))
@@ -133,6 +137,7 @@ func TestIntervalJobNeedsAnElector(t *testing.T) {
 					}()
 					time.Sleep(interval / 3)
 				}
+
 				start := time.Now()
 				time.Sleep(intervals * interval)
 				synctest.Wait()
@@ -149,6 +154,7 @@ func TestElectorPassesOn(t *testing.T) {
 		first := gocronlock.Stand(t.Context(), election.New(nodes.NewLocker(t), "scheduler"))
 		synctest.Wait()
 		require.NoError(t, first.IsLeader(t.Context()))
+
 		crashes := nodes.NewLocker(t)
 		second := gocronlock.Stand(t.Context(), election.New(crashes, "scheduler"))
 		third := gocronlock.Stand(t.Context(), election.New(nodes.NewLocker(t), "scheduler"))
@@ -181,6 +187,7 @@ func TestNotify(t *testing.T) {
 			require.Equal(t, "job", job)
 			told = append(told, err)
 		})
+
 		held, err := locks.Lock(t.Context(), "job")
 		require.NoError(t, err)
 		_, err = gocronlock.NewLocker(nodes.NewLocker(t), time.Second).Lock(t.Context(), "job")
@@ -196,6 +203,7 @@ func TestNotify(t *testing.T) {
 		<-ctx.Done()
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
 		require.ErrorIs(t, held.Unlock(t.Context()), redlock.ErrLost)
+
 		_, err = locks.Lock(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Len(t, told, 2)
@@ -204,7 +212,7 @@ func TestNotify(t *testing.T) {
 
 		ctx, cancel = locks.Context(t.Context(), "job")
 		defer cancel()
-		require.Error(t, ctx.Err(), "a job without its lock does not begin")
+		require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased, "a job without its lock does not begin")
 		require.ErrorContains(t, told[2], "Elector.Context")
 	})
 }

@@ -24,10 +24,12 @@ func TestARunOutlastsARestart(t *testing.T) {
 		for range 3 {
 			f.start(gocron.CronJob("0 3 * * *", false), host{})
 		}
+
 		f.killAll()
 		for i := range f.nodes.Len() {
 			f.nodes.At(i).Start()
 		}
+
 		runs, trouble := f.after(time.Hour)
 		require.Equal(t, []string{"01-02 03:00:12"}, runs)
 		require.Empty(t, trouble)
@@ -41,16 +43,18 @@ func TestShutdownEndsTheWaitForAQuorum(t *testing.T) {
 		s := f.start(gocron.CronJob("0 3 * * *", false), host{})
 		f.killAll()
 		time.Sleep(10 * time.Second)
+
 		began := time.Now()
 		require.NoError(t, s.Shutdown())
 		require.Less(t, time.Since(began), time.Second)
+
 		runs, trouble := f.after(time.Hour)
 		require.Empty(t, runs)
 		require.Empty(t, trouble)
 	})
 }
 
-func TestAWaitThatRanOutNamesTheLimitOfJobs(t *testing.T) {
+func TestQuorumWait_ItsErrorAdvisesOnTheLimitOfConcurrentJobs(t *testing.T) {
 	for name, c := range map[string]struct {
 		schedule string
 		lock     []redlock.LockOption

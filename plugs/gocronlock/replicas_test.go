@@ -71,11 +71,13 @@ func beReplica(servers []string) error {
 		return err
 	}
 	defer locker.Close()
+
 	clock := clockwork.NewFakeClockAt(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	s, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithDistributedLocker(reporting{gocronlock.NewLocker(locker, 0)}))
 	if err != nil {
 		return err
 	}
+
 	end := make(chan struct{})
 	job, err := s.NewJob(gocron.CronJob("* * * * *", false),
 		gocron.NewTask(func() {
@@ -88,6 +90,7 @@ func beReplica(servers []string) error {
 		return err
 	}
 	s.Start()
+
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		if in.Text() == "end" {
 			end <- struct{}{}
@@ -157,6 +160,7 @@ func TestReplicasRunEachTickOnce(t *testing.T) {
 		}()
 		replicas = append(replicas, in)
 	}
+
 	say := func(who int, what string) {
 		_, err := io.WriteString(replicas[who], what+"\n")
 		require.NoError(t, err)
@@ -170,6 +174,7 @@ func TestReplicasRunEachTickOnce(t *testing.T) {
 			return said{}
 		}
 	}
+
 	for tick := range testmain.Share(t, 200) {
 		for who := range replicas {
 			say((who+tick)%3, "tick")

@@ -43,17 +43,19 @@ func playTick(t *testing.T, cell outcometest.Cell, monitored bool, opts ...redlo
 		s.Start()
 		return job
 	}
+
 	start(stage.Locker)
 	time.Sleep(3*time.Hour + time.Minute)
 	for len(trouble) > 0 {
 		told = errors.Join(told, <-trouble)
 	}
+
 	require.NoError(t, start(stage.Successor).RunNow())
 	time.Sleep(time.Minute)
 	return stage.Calls(), told
 }
 
-func TestTheTable(t *testing.T) {
+func TestLocker_ReportsALossAndRerunsAllButASuccess(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -66,7 +68,7 @@ func TestTheTable(t *testing.T) {
 }
 
 // A lost lease that was not released would keep the successor out for its TTL, as that of a closed Locker does.
-func TestTheTableWithALongTTL(t *testing.T) {
+func TestLocker_ReleasesALostLeaseWithALongTTL(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -78,7 +80,7 @@ func TestTheTableWithALongTTL(t *testing.T) {
 }
 
 // Without Monitor no result is known, so a job whose context the lock has ended does not count as done.
-func TestTheTableWithoutAMonitor(t *testing.T) {
+func TestLocker_WithoutAMonitorRerunsEveryCancelledJob(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -114,8 +116,10 @@ func TestTheContextOfALostLockHasEndedAlready(t *testing.T) {
 		locks := gocronlock.NewLocker(l, 0)
 		_, err := locks.Lock(t.Context(), "report")
 		require.NoError(t, err)
+
 		nodes.At(0).Forget()
 		time.Sleep(time.Minute)
+
 		ctx, cancel := locks.Context(t.Context(), "report")
 		defer cancel()
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)

@@ -63,6 +63,7 @@ func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
 		defer f.mu.Unlock()
 		f.trouble = append(f.trouble, err)
 	})
+
 	options := []gocron.SchedulerOption{gocron.WithDistributedLocker(locks), gocron.WithLocation(time.UTC), gocron.WithClock(hostClock{clockwork.NewRealClock(), -h.late})}
 	if !h.unmonitored {
 		options = append(options, gocron.WithMonitorStatus(locks.Monitor(h.monitor)))
@@ -71,6 +72,7 @@ func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
 	require.NoError(f.t, err)
 	require.NoError(f.t, locks.UseTicks(s))
 	require.Empty(f.t, s.Jobs())
+
 	_, err = s.NewJob(job, gocron.NewTask(func() error {
 		f.mu.Lock()
 		f.runs = append(f.runs, time.Now().UTC().Format("01-02 15:04:05"))
@@ -81,6 +83,7 @@ func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
 		return h.task()
 	}), append(h.job, gocron.WithName("job"))...)
 	require.NoError(f.t, err)
+
 	s.Start()
 	f.t.Cleanup(func() { require.NoError(f.t, s.Shutdown()) })
 	return s
@@ -116,6 +119,7 @@ func TestEachTickRunsOnce(t *testing.T) {
 	inBerlin := []gocron.SchedulerOption{gocron.WithLocation(berlin)}
 	halfPastTwo := gocron.NewAtTimes(gocron.NewAtTime(2, 30, 0))
 	const day = 24 * time.Hour
+
 	for name, c := range map[string]struct {
 		job   gocron.JobDefinition
 		host  host
@@ -152,6 +156,7 @@ func TestEachTickRunsOnce(t *testing.T) {
 				punctual.late = 0
 				f.start(c.job, punctual)
 				f.start(c.job, c.host)
+
 				runs, trouble := f.after(c.lasts)
 				require.Equal(t, c.want, runs)
 				require.Empty(t, trouble)
@@ -171,6 +176,7 @@ func TestARunByHandBelongsToTheLatestTick(t *testing.T) {
 		s := f.start(everyTenMinutes, atOnce)
 		time.Sleep(time.Minute)
 		require.NoError(t, s.Jobs()[0].RunNow())
+
 		runs, trouble := f.after(5 * time.Minute)
 		require.Equal(t, []string{"01-02 00:05:00", "01-02 00:10:00"}, runs)
 		require.Empty(t, trouble)
@@ -181,6 +187,7 @@ func TestARunByHandBelongsToTheLatestTick(t *testing.T) {
 func TestOutcomes(t *testing.T) {
 	fails, rerun := func() error { return errors.New("broken") }, []redlock.LockOption{redlock.WithRerun()}
 	skips := gocron.WithEventListeners(gocron.BeforeJobRunsSkipIfBeforeFuncErrors(func(uuid.UUID, string) error { return fails() }))
+
 	for name, c := range map[string]struct {
 		first   host
 		want    []redlock.Outcome // newest first
@@ -199,6 +206,7 @@ func TestOutcomes(t *testing.T) {
 				f := newFleet(t, "01-02 00:05:00")
 				f.start(everyTenMinutes, c.first)
 				f.start(everyTenMinutes, host{late: time.Minute, lock: c.first.lock})
+
 				_, trouble := f.after(10 * time.Minute)
 				require.Equal(t, c.want, f.outcomes())
 				require.ErrorIs(t, errors.Join(trouble...), c.trouble)
@@ -249,6 +257,7 @@ func TestAHungJobAndItsMissedTicksAreTrouble(t *testing.T) {
 			job:  []gocron.JobOption{gocron.WithSingletonMode(gocron.LimitModeReschedule)},
 		})
 		f.start(minutely, host{late: 10 * time.Second})
+
 		runs, trouble := f.after(4 * time.Minute)
 		require.Equal(t, []string{"01-02 00:01:00", "01-02 00:04:00"}, runs)
 		require.Len(t, trouble, 3)
@@ -270,6 +279,7 @@ func TestAJobWithoutCommonTicksIsTrouble(t *testing.T) {
 				time.Sleep(time.Second)
 				f.start(job, host{late: time.Minute, lock: []redlock.LockOption{redlock.WithOncePer(time.Hour)}})
 				f.start(job, host{late: 2 * time.Minute, spread: time.Second, job: []gocron.JobOption{gocron.WithStartAt(gocron.WithStartDateTime(at("01-02 01:30:00")))}})
+
 				runs, trouble := f.after(90 * time.Minute)
 				require.Len(t, runs, 3)
 				require.Len(t, trouble, 1, "of the host with neither a period nor a spread")
@@ -297,25 +307,29 @@ func TestNoJobRunsWithoutAnAnswerOfItsScheduler(t *testing.T) {
 		require.NoError(t, err)
 		locks, ended := gocronlock.NewLocker(l, 0), make(chan struct{})
 		require.NoError(t, locks.UseTicks(silent{s, ended}))
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err = locks.Lock(ctx, "job")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+
 		close(ended)
 		_, err = locks.Lock(t.Context(), "job")
 		require.ErrorContains(t, err, `has no job "job"`)
+
 		require.NoError(t, s.Shutdown())
-		require.Error(t, locks.UseTicks(s))
+		require.ErrorContains(t, locks.UseTicks(s), "cannot read the scheduler's time zone")
 	})
 }
 
 // gocron names a job after its function, so one function with two schedules is two jobs of one name.
-func TestTwoSchedulesOfOneName(t *testing.T) {
+func TestUseTicks_TwoJobsOfOneNameKeepTheirOwnTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, "01-02 00:05:00")
 		s := f.start(gocron.CronJob("10 * * * *", false), host{})
 		_, err := s.NewJob(gocron.CronJob("40 * * * *", false), gocron.NewTask(func() {}), gocron.WithName("job"))
 		require.NoError(t, err)
+
 		_, trouble := f.after(2 * time.Hour)
 		require.Empty(t, trouble)
 		runs := f.records()

@@ -117,6 +117,8 @@ func TestUnary(t *testing.T) {
 		_, err := client.Check(t.Context(), &health.HealthCheckRequest{Service: of})
 		return err
 	}
+
+	// While one call holds its lock, only calls for that lock are refused.
 	first := make(chan error)
 	go func() { first <- check("slow") }()
 	<-began
@@ -126,6 +128,8 @@ func TestUnary(t *testing.T) {
 	require.Equal(t, codes.InvalidArgument, status.Code(check(strings.Repeat("x", 5000))))
 	close(end)
 	require.NoError(t, <-first)
+
+	// Without a majority of the nodes, the client is told to come back.
 	for i := range 2 {
 		nodes.At(i).Kill()
 	}
@@ -149,18 +153,20 @@ func TestStream(t *testing.T) {
 		require.NoError(t, err)
 		return stream
 	}
+
 	first := watch()
 	_, err := first.Recv()
 	require.NoError(t, err)
 	_, err = watch().Recv()
 	requireRetry(t, codes.Aborted, err)
+
 	close(end)
 	_, err = first.Recv()
 	require.Equal(t, codes.OutOfRange, status.Code(err))
 }
 
-// Whose call has ended is told that, not that somebody has the lock.
-func TestACallThatEnded(t *testing.T) {
+// A client whose call has ended is told that, not that another call holds the lock.
+func TestUnary_ACancelledCallGetsCanceled(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -169,7 +175,7 @@ func TestACallThatEnded(t *testing.T) {
 	require.Equal(t, codes.Canceled, status.Code(err))
 }
 
-func TestANameThatHadItsRun(t *testing.T) {
+func TestUnary_ASecondCallInThePeriodIsAborted(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	call := grpclock.Unary(l, func(context.Context, any) string { return "x" }, redlock.WithOncePer(time.Hour))
 	handler := func(context.Context, any) (any, error) { return "done", nil }

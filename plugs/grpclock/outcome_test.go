@@ -72,6 +72,7 @@ func TestOutcomes(t *testing.T) {
 					} else {
 						require.Equal(t, own[cell.Act], status.Code(err), "%v", err)
 					}
+
 					if err != nil {
 						time.Sleep(time.Minute) // a quarantine
 						require.NoError(t, call(t, stage.Successor, stage.Handle))

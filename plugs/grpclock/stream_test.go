@@ -98,11 +98,15 @@ func TestABlockedRecvEndsWithTheLock(t *testing.T) {
 					t.Cleanup(cancel)
 					return withContext{s, ctx}
 				}))
+
+				// The context in front has long ended, and the stream still works.
 				time.Sleep(time.Minute)
 				require.NoError(t, stream.SendMsg(wrapperspb.String("entry")))
 				entry, err := recv(stream)
 				require.NoError(t, err)
 				require.Equal(t, "entry", entry)
+
+				// The handler is blocked in its next Recv when the lock is lost.
 				nodes.At(0).Forget()
 				forgot := time.Now()
 				_, err = recv(stream)
@@ -125,9 +129,11 @@ func TestABlockedSendEndsWithTheLock(t *testing.T) {
 				}
 			}
 		})
+
 		synctest.Wait() // the client reads nothing
 		require.NoError(t, l.Close())
 		requireRetry(t, codes.Aborted, <-ended)
+
 		var err error
 		for err == nil {
 			_, err = recv(stream)
@@ -162,11 +168,14 @@ func TestAnUploadThatLosesItsLock(t *testing.T) {
 				sent <- s.SendMsg(wrapperspb.String("committed"))
 				return nil
 			})
+
+			// The lock ends after the handler's Recv has returned, or while that Recv is blocked.
 			if whole {
 				require.NoError(t, stream.CloseSend())
 			}
 			synctest.Wait()
 			require.NoError(t, l.Close())
+
 			response, err := recv(stream)
 			require.Equal(t, whole, <-sent == nil)
 			if whole {
@@ -201,6 +210,7 @@ func TestALateMessageLeavesTheHandlersMemoryAlone(t *testing.T) {
 			l, _ := redlocktest.NewLocker(t, 1)
 			next := make(chan string, 1)
 			decode := func(m any) error { return json.Unmarshal([]byte(<-next), m) }
+
 			err := intercept(t, l, decode, func(s grpc.ServerStream) error {
 				next <- `{"value":"in time"}`
 				require.NoError(t, s.RecvMsg(m))
@@ -208,6 +218,7 @@ func TestALateMessageLeavesTheHandlersMemoryAlone(t *testing.T) {
 				return s.RecvMsg(m)
 			})
 			requireRetry(t, codes.Aborted, err)
+
 			next <- `{"value":"late"}`
 			synctest.Wait()
 			require.Equal(t, "in time", *value)
@@ -233,6 +244,7 @@ func TestASendThatWasGivenUpLeavesTheHandlersMemoryAlone(t *testing.T) {
 			sent <- string(m.(*wrapperspb.BytesValue).GetValue())
 			return nil
 		}}
+
 		time.AfterFunc(time.Second, func() { _ = l.Close() })
 		requireRetry(t, codes.Aborted, grpclock.Stream(l, ledger)(nil, throttled, &grpc.StreamServerInfo{}, func(_ any, s grpc.ServerStream) error {
 			defer copy(buffer, "bob")

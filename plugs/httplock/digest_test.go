@@ -87,12 +87,16 @@ func TestARetryMayDifferOnlyInItsMultipartBoundaries(t *testing.T) {
 		"nested too deeply":         {nested("a", 4, book), nested("b", 4, book), 422},
 		"not multipart":             {upload{"text/plain; boundary=a", form("a", book).body}, upload{"text/plain; boundary=b", form("b", book).body}, 422},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			l, _ := redlocktest.NewLocker(t, 1)
-			answers := &flaky{Answers: httplock.NewMemory(time.Hour)}
-			h := httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated))
-			require.Equal(t, []int{201, c.want, 422}, []int{c.first.postTo(h, "/"), c.retry.postTo(h, "/"), c.retry.postTo(h, "/other")}, name)
-			require.EqualValues(t, 1, answers.attempts.Load(), name)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, _ := redlocktest.NewLocker(t, 1)
+				answers := &flaky{Answers: httplock.NewMemory(time.Hour)}
+				h := httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated))
+
+				// The same body for another path is never a retry.
+				require.Equal(t, []int{201, c.want, 422}, []int{c.first.postTo(h, "/"), c.retry.postTo(h, "/"), c.retry.postTo(h, "/other")})
+				require.EqualValues(t, 1, answers.attempts.Load(), "only the first request is carried out and stored")
+			})
 		})
 	}
 }

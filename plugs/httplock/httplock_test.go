@@ -53,6 +53,8 @@ func TestOneAtATime(t *testing.T) {
 		}
 		h := httplock.OneAtATime(l, byPath)(handler)
 		patient := httplock.OneAtATime(nodes.NewLocker(t), byPath, redlock.WithWait(time.Minute))(handler)
+
+		// While a request holds its lock, only requests for that lock are refused or wait.
 		first := make(chan int)
 		go func() { first <- post(h, "/slow", "").Code }()
 		<-began
@@ -62,6 +64,8 @@ func TestOneAtATime(t *testing.T) {
 		require.Equal(t, http.StatusOK, post(h, "/other", "").Code)
 		require.Equal(t, http.StatusOK, post(h, "/", "").Code)
 		require.Equal(t, http.StatusBadRequest, post(h, "/"+strings.Repeat("x", 5000), "").Code)
+
+		// The patient request is served once the first has ended.
 		end <- struct{}{}
 		require.Equal(t, http.StatusOK, <-first)
 		<-began
@@ -74,6 +78,7 @@ func TestOneAtATime(t *testing.T) {
 		w = post(h, "/other", "")
 		require.Equal(t, http.StatusServiceUnavailable, w.Code)
 		require.Equal(t, "13", w.Header().Get("Retry-After"), "the quarantine of 12.1 s")
+
 		require.NoError(t, l.Close())
 		require.Equal(t, http.StatusServiceUnavailable, post(h, "/other", "").Code)
 	})
@@ -123,6 +128,7 @@ func TestIdempotent(t *testing.T) {
 	require.Equal(t, "book 3", post(h, "/orders", "book").Body.String())
 	require.Equal(t, http.StatusBadRequest, post(h, "/orders", "book", httplock.KeyHeader, strings.Repeat("k", 256)).Code)
 	require.Equal(t, http.StatusRequestEntityTooLarge, post(h, "/orders", strings.Repeat("x", 1<<20+1), httplock.KeyHeader, "l").Code)
+
 	get := httptest.NewRequest(http.MethodGet, "/orders", strings.NewReader("book"))
 	get.Header.Set(httplock.KeyHeader, "k")
 	w := httptest.NewRecorder()
@@ -156,6 +162,7 @@ func TestIdempotentWhileItIsServed(t *testing.T) {
 		<-end
 		fmt.Fprint(w, "done")
 	}))
+
 	ctx, gone := context.WithCancel(t.Context())
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil)
 	r.Header.Set(httplock.KeyHeader, "k")
@@ -165,8 +172,10 @@ func TestIdempotentWhileItIsServed(t *testing.T) {
 		h.ServeHTTP(httptest.NewRecorder(), r)
 	}()
 	<-began
+
 	busy := post(h, "/", "", httplock.KeyHeader, "k")
 	require.Equal(t, []any{http.StatusConflict, "1"}, []any{busy.Code, busy.Header().Get("Retry-After")})
+
 	gone()
 	close(end)
 	<-served
@@ -179,14 +188,14 @@ type broken struct{ httplock.Answers }
 func (broken) Get(context.Context, string) (*httplock.Answer, error) { return nil, errors.New("down") }
 
 // Where nobody knows whether the work was done, it is not done again.
-func TestAnswersThatCannotBeRead(t *testing.T) {
+func TestIdempotent_RefusesWhileTheStoreCannotBeRead(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	h := httplock.Idempotent(l, broken{}, alice)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("served") }))
 	w := post(h, "/", "", httplock.KeyHeader, "k")
 	require.Equal(t, []any{http.StatusServiceUnavailable, "1"}, []any{w.Code, w.Header().Get("Retry-After")})
 }
 
-func TestANameThatHadItsRun(t *testing.T) {
+func TestOneAtATime_ASecondRequestInThePeriodGetsAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3)
 		h := httplock.OneAtATime(l, byPath, redlock.WithOncePer(time.Hour))(counting(http.StatusOK))
@@ -233,6 +242,8 @@ func TestIdempotentKeepsNoAnswerOfWorkThatWasGivenUp(t *testing.T) {
 						w.WriteHeader(http.StatusCreated)
 					}
 				}
+
+				// Only one of the three limits ends before the handler's minute. A client that leaves stops no work.
 				limits := map[string]time.Duration{"client": time.Hour, "deadline": time.Hour, "lock": time.Hour}
 				limits[what] = 20 * time.Second
 				ctx, gone := context.WithTimeout(t.Context(), limits["deadline"])
@@ -242,6 +253,7 @@ func TestIdempotentKeepsNoAnswerOfWorkThatWasGivenUp(t *testing.T) {
 				r.Header.Set(httplock.KeyHeader, "k")
 				w, answers := httptest.NewRecorder(), httplock.NewMemory(time.Hour)
 				httplock.Idempotent(l, answers, alice, redlock.WithMaxHold(limits["lock"]))(slow).ServeHTTP(w, r)
+
 				again := post(httplock.Idempotent(l, answers, alice, redlock.WithWait(time.Minute))(slow), "/", "", httplock.KeyHeader, "k")
 				require.Equal(t, []int{first, http.StatusCreated}, []int{w.Code, again.Code})
 			})

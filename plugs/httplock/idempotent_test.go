@@ -51,9 +51,11 @@ func TestAReplayNeedsTheSamePasswordButNotTheSameToken(t *testing.T) {
 		return post(h, "/", "", httplock.KeyHeader, key, "Authorization", credentials)
 	}
 	basic := func(text string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(text)) }
+
 	with("k", basic("alice:right"))
 	require.Equal(t, http.StatusForbidden, with("k", basic("alice:wrong")).Code)
 	require.Equal(t, " 1", with("k", basic("alice:right")).Body.String())
+
 	for _, token := range []string{"Bearer old", "Bearer renewed", basic("token:renewed")} {
 		require.Equal(t, " 2", with("l", token).Body.String())
 	}
@@ -63,14 +65,17 @@ func TestOptions(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
 	options := httplock.Options{RequireKey: true, MaxRequestBytes: 200, MaxAnswerBytes: 100}
 	h := httplock.IdempotentWithOptions(l, httplock.NewMemory(time.Hour), alice, options)(counting(http.StatusCreated))
+
 	require.Equal(t, http.StatusBadRequest, post(h, "/", "").Code)
 	require.Equal(t, http.StatusRequestEntityTooLarge, post(h, "/", strings.Repeat("x", 201), httplock.KeyHeader, "k").Code)
+
 	for i, size := range []int{200, 90} { // the second is too large with its headers
 		body, key := strings.Repeat("x", size), strconv.Itoa(size)
 		require.Equal(t, fmt.Sprint(body, " ", i+1), post(h, "/", body, httplock.KeyHeader, key).Body.String())
 		w := post(h, "/", body, httplock.KeyHeader, key)
 		require.Equal(t, []any{http.StatusGone, "201", "/orders/1"}, []any{w.Code, w.Header().Get(httplock.StatusHeader), w.Header().Get("Location")})
 	}
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 	require.Equal(t, " 3", w.Body.String())
@@ -108,12 +113,14 @@ func TestARetryDuringTheWork(t *testing.T) {
 				time.Sleep(time.Minute)
 				w.WriteHeader(http.StatusCreated)
 			}))
+
 			first := make(chan int, 1)
 			go func() { first <- post(h, "/", "", httplock.KeyHeader, "k").Code }()
 			synctest.Wait()
 			if lost {
 				nodes.At(0).Forget()
 			}
+
 			retry := post(h, "/", "", httplock.KeyHeader, "k").Code
 			require.Equal(t, []int{http.StatusCreated, want, 1}, []int{<-first, retry, int(runs.Load())})
 		})
@@ -143,12 +150,14 @@ func TestAnAnswerThatTheStoreRefusesIsNotRepeated(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		answers, work := &flaky{Answers: httplock.NewMemory(24 * time.Hour)}, counting(http.StatusCreated)
 		here, there := httplock.Idempotent(l, answers, alice)(work), httplock.Idempotent(nodes.NewLocker(t), answers, alice)(work)
+
 		answers.down.Store(true)
 		for range 2 {
 			require.Equal(t, " 1", post(here, "/", "", httplock.KeyHeader, "k").Body.String())
 			require.Equal(t, http.StatusConflict, post(there, "/", "", httplock.KeyHeader, "k").Code)
 			time.Sleep(5*time.Minute + time.Millisecond)
 		}
+
 		answers.down.Store(false)
 		time.Sleep(time.Second)
 		require.Equal(t, " 1", post(there, "/", "", httplock.KeyHeader, "k").Body.String())
@@ -160,9 +169,11 @@ func TestALateWriteFreesTheLock(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)
 		answers := &flaky{Answers: httplock.NewMemory(time.Minute)}
 		h := httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated))
+
 		answers.down.Store(true)
 		post(h, "/", "", httplock.KeyHeader, "k")
 		answers.down.Store(false)
+
 		time.Sleep(2 * time.Minute) // the answer has expired
 		require.Equal(t, " 2", post(h, "/", "", httplock.KeyHeader, "k").Body.String())
 	})
@@ -185,13 +196,16 @@ func TestAStoreThatTakesNothingStopsNewWork(t *testing.T) {
 		answers := &flaky{Answers: httplock.NewMemory(time.Hour)}
 		answers.down.Store(true)
 		h := httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated))
-		for key := range 64 {
+
+		const mostUnsaved = 64
+		for key := range mostUnsaved {
 			require.Equal(t, http.StatusCreated, post(h, "/", "", httplock.KeyHeader, strconv.Itoa(key)).Code)
 		}
 		require.Equal(t, http.StatusServiceUnavailable, post(h, "/", "", httplock.KeyHeader, "new").Code)
+
 		answers.down.Store(false)
 		time.Sleep(2 * time.Second)
-		require.Equal(t, " 65", post(h, "/", "", httplock.KeyHeader, "new").Body.String())
+		require.Equal(t, fmt.Sprint(" ", mostUnsaved+1), post(h, "/", "", httplock.KeyHeader, "new").Body.String())
 	})
 }
 
@@ -201,6 +215,7 @@ func TestAClosedLockerLeavesTheStoreAlone(t *testing.T) {
 		answers, work := &flaky{Answers: httplock.NewMemory(time.Hour)}, counting(http.StatusCreated)
 		answers.down.Store(true)
 		post(httplock.Idempotent(l, answers, alice)(work), "/", "", httplock.KeyHeader, "k")
+
 		require.NoError(t, l.Shutdown(t.Context()))
 		time.Sleep(time.Minute)
 		require.EqualValues(t, 1, answers.attempts.Load())
@@ -214,6 +229,7 @@ func TestAnAnswerIsGivenUpAfterAnHour(t *testing.T) {
 		answers := &flaky{Answers: httplock.NewMemory(time.Hour)}
 		answers.down.Store(true)
 		post(httplock.Idempotent(l, answers, alice)(counting(http.StatusCreated)), "/", "", httplock.KeyHeader, "k")
+
 		time.Sleep(time.Hour + time.Second)
 		attempts := answers.attempts.Load()
 		time.Sleep(time.Minute)
@@ -231,9 +247,11 @@ func TestNoWorkBeginsForAClientThatLeavesAsTheLockIsGranted(t *testing.T) {
 		}))
 		runs := 0
 		h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs++ }))
+
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil)
 		r.Header.Set(httplock.KeyHeader, "k")
 		h.ServeHTTP(httptest.NewRecorder(), r)
+
 		require.Equal(t, http.StatusOK, post(h, "/", "", httplock.KeyHeader, "k").Code)
 		require.Equal(t, 1, runs)
 	})

@@ -24,10 +24,12 @@ func TestMemoryForgets(t *testing.T) {
 			require.NoError(t, err)
 			return a != nil
 		}
+
 		require.NoError(t, m.Put(t.Context(), "a", new(httplock.Answer)))
 		time.Sleep(time.Hour - time.Second)
 		require.NoError(t, m.Put(t.Context(), "b", new(httplock.Answer)))
 		require.True(t, have("a"))
+
 		time.Sleep(time.Second)
 		require.False(t, have("a"))
 		require.True(t, have("b"))
@@ -45,6 +47,7 @@ func TestMemoryKeepsReceiptsOfTheOldestAnswers(t *testing.T) {
 			}
 			return statuses
 		}
+
 		for range 2 { // answers that expire make room
 			require.Equal(t, []int{201, 201, 201, 201, 201}, all())
 			require.Equal(t, []int{201, 410, 201, 201, 410}, all())
@@ -60,6 +63,7 @@ func TestAFullMemoryRefusesNewKeysBeforeTheWork(t *testing.T) {
 		post(h, "/", "", httplock.KeyHeader, "old")
 		require.Equal(t, http.StatusServiceUnavailable, post(h, "/", "", httplock.KeyHeader, "new").Code)
 		require.Equal(t, " 1", post(h, "/", "", httplock.KeyHeader, "old").Body.String())
+
 		time.Sleep(time.Hour)
 		require.Equal(t, " 2", post(h, "/", "", httplock.KeyHeader, "new").Body.String())
 	})

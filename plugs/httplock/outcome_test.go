@@ -87,6 +87,7 @@ func TestOutcomes(t *testing.T) {
 						}
 						return httplock.Idempotent(l, answers, alice)(onStage(stage, http.StatusBadGateway))
 					}
+
 					want := map[outcome.Verdict]int{outcome.Succeeded: 201, outcome.Failed: 502, outcome.Stopped: 503}[cell.Want]
 					if cell.Act == outcometest.Panics {
 						want = 0
@@ -105,7 +106,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 // A 4xx is stored, unless it may be the handler's word for a lost lock.
-func TestAClientErrorAfterALoss(t *testing.T) {
+func TestIdempotent_StoresNoClientErrorAfterALoss(t *testing.T) {
 	for fate, retry := range map[outcometest.Fate]int{outcometest.Kept: http.StatusBadRequest, outcometest.Closed: http.StatusCreated} {
 		synctest.Test(t, func(t *testing.T) {
 			stage, answers := outcometest.NewStage(t, outcometest.Cell{Fate: fate, Act: outcometest.Fails}), httplock.NewMemory(time.Hour)

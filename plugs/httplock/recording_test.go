@@ -31,10 +31,12 @@ func retryAfter(t *testing.T, handler http.Handler, timeout time.Duration) (retr
 		if timeout > 0 {
 			h = http.TimeoutHandler(h, timeout, "")
 		}
+
 		if response, err := begin(t.Context(), t, h); err == nil {
 			_, _ = io.Copy(io.Discard, response.Body)
 			response.Body.Close()
 		}
+
 		time.Sleep(time.Minute)
 		var ran atomic.Bool
 		got := send(t, httplock.Idempotent(nodes.NewLocker(t), answers, alice)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran.Store(true) })))
@@ -63,6 +65,8 @@ func TestTheStatusDecidesWhatARetryGets(t *testing.T) {
 		crash    step = func(http.ResponseWriter, *http.Request) { panic("a bug") }
 		exit     step = func(http.ResponseWriter, *http.Request) { runtime.Goexit() }
 	)
+
+	// Each handler is a list of steps, and each key is what a retry of its request gets.
 	for want, handlers := range map[string][][]step{
 		"runs again":     {{abort}, {status(103), abort}, {status(500), abort}, {status(429), abort}, {loseLock, status(400), abort}},
 		"receipt of 101": {{hijacking, abort}},
@@ -74,11 +78,13 @@ func TestTheStatusDecidesWhatARetryGets(t *testing.T) {
 		"replay of 304":  {{announce, status(304)}},
 	} {
 		for i, steps := range handlers {
-			require.Equal(t, want, retryAfter(t, step(func(w http.ResponseWriter, r *http.Request) {
-				for _, step := range steps {
-					step(w, r)
-				}
-			}), 0), "handler %d", i)
+			t.Run(fmt.Sprint(want, ", handler ", i), func(t *testing.T) {
+				require.Equal(t, want, retryAfter(t, step(func(w http.ResponseWriter, r *http.Request) {
+					for _, step := range steps {
+						step(w, r)
+					}
+				}), 0))
+			})
 		}
 	}
 }

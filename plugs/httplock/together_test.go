@@ -45,11 +45,13 @@ func TestALockInFrontEndsTheHandler(t *testing.T) {
 					}
 				}))
 				h = httplock.OneAtATime(l, alice, c.outer...)(httplock.OneAtATime(l, byPath, c.inner...)(h))
+
 				ctx, hangUp := context.WithCancel(t.Context())
 				defer time.AfterFunc(c.hangUp, hangUp).Stop()
 				w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/order", nil)
 				r.Header.Set(httplock.KeyHeader, "k")
 				h.ServeHTTP(w, r)
+
 				require.ErrorIs(t, cause, redlock.ErrLost)
 				require.Equal(t, http.StatusServiceUnavailable, w.Code)
 			})
@@ -78,7 +80,9 @@ func TestAReplayHasTheFirstStatusBehindATimeoutHandler(t *testing.T) {
 			_ = http.NewResponseController(w).Flush()
 			w.WriteHeader(http.StatusPaymentRequired)
 		})), time.Minute, "")
+
 		first := send(t, h)
+		require.Equal(t, http.StatusOK, first.status)
 		require.Equal(t, first.status, send(t, h).status)
 	})
 }

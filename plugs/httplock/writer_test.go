@@ -63,7 +63,11 @@ func TestHandlersAnswerAsWithoutTheLock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachMiddleware(t, func(t *testing.T, _ *redlock.Locker, wrap func(http.Handler) http.Handler) {
-				require.Equal(t, send(t, inFront("1", handler)), send(t, inFront("1", wrap(handler))))
+				// Status, headers and body must all be those of the bare handler.
+				want := send(t, inFront("1", handler))
+				require.NotZero(t, want.status, "the connection broke")
+
+				require.Equal(t, want, send(t, inFront("1", wrap(handler))))
 			})
 		})
 	}
@@ -103,8 +107,10 @@ func TestAReplayHasTheHandlersHeadersAndItsOwn(t *testing.T) {
 		w.Header().Set("Location", "/7")
 		w.Header().Del("Cache-Control")
 	}))
+
 	send(t, inFront("1", h))
 	require.NotContains(t, fmt.Sprint(answers.last.Load()), "secret")
+
 	again := send(t, inFront("2", h))
 	again.header.Del("Date")
 	require.Equal(t, reply{http.StatusOK, http.Header{
@@ -134,6 +140,7 @@ func TestTheAnswerOutlastsAClientThatHangsUp(t *testing.T) {
 				}
 			}
 		}))
+
 		hangUpOn(t, h)
 		again := send(t, h)
 		require.Equal(t, []any{"true", 5 * len(part)}, []any{again.header.Get(httplock.ReplayedHeader), len(again.body)})

@@ -28,7 +28,7 @@ func TestAJobIsDoneOnlyAfterASuccessfulRun(t *testing.T) {
 	require.Equal(t, 1, calls)
 }
 
-func TestAStoppedWorkerMayGiveOrders(t *testing.T) {
+func TestOneAtATime_PassesOnCancelAndSnoozeAfterALoss(t *testing.T) {
 	for _, order := range []error{river.JobCancel(context.Canceled), errors.Join(context.Canceled, river.JobSnooze(time.Hour))} {
 		l, _ := redlocktest.NewLocker(t, 1)
 		err := riverlock.OneAtATime(l, perKind).Work(t.Context(), &rivertype.JobRow{Kind: "charge"}, func(context.Context) error {

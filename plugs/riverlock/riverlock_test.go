@@ -103,6 +103,8 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 	require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
 	db := database(t.Context(), filepath.Join(t.TempDir(), "river"))
 	defer db.Close()
+
+	// The first job keeps the lock until another one was snoozed, so at least one job has to wait.
 	const jobs = 6
 	var inside, overlaps, attempts atomic.Int32
 	snoozed := make(chan struct{}, 1000)
@@ -116,6 +118,7 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 		inside.Add(-1)
 		return nil
 	})
+
 	done := make(chan *river.Event, jobs)
 	for range 2 {
 		workers := river.NewWorkers()
@@ -126,6 +129,7 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 			Workers:    workers, Logger: quiet, FetchPollInterval: 50 * time.Millisecond, FetchCooldown: 10 * time.Millisecond,
 		})
 		require.NoError(t, err)
+
 		events, stop := client.Subscribe(river.EventKindJobCompleted, river.EventKindJobSnoozed)
 		defer stop()
 		go func() {
@@ -137,6 +141,7 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 				}
 			}
 		}()
+
 		require.NoError(t, client.Start(t.Context()))
 		defer func() { require.NoError(t, client.Stop(context.Background())) }()
 		for range jobs / 2 {
@@ -144,6 +149,8 @@ func TestJobsOfOneNameRunInTurn(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
+
+	// A job has only one attempt, so it completes only if its snoozes used up none.
 	for range jobs {
 		select {
 		case e := <-done:

@@ -29,12 +29,13 @@ const (
 func perKind(job *rivertype.JobRow) string { return job.Kind }
 
 // Each cell has a database and a client with river's defaults, and a period. Only a job that fails has a second attempt.
-func TestTheTable(t *testing.T) {
+func TestOneAtATime_OnlyAFailureUsesUpAnAttempt(t *testing.T) {
 	testmain.Long(t)
 	outcometest.SideBySide(t, outcometest.Cells(), func(t *testing.T, cell outcometest.Cell) {
 		// A file, since River discards its connection if Stop cancels a BEGIN, which would destroy a database in memory.
 		stage, db := outcometest.NewStage(t, cell), database(t.Context(), filepath.Join(t.TempDir(), "river")+"?_pragma=synchronous(off)&_pragma=busy_timeout(60000)")
 		t.Cleanup(func() { _ = db.Close() })
+
 		returned := make(chan struct{})
 		once := sync.OnceFunc(func() { close(returned) })
 		serve := func(l *redlock.Locker) *river.Client[*sql.Tx] {
@@ -50,6 +51,7 @@ func TestTheTable(t *testing.T) {
 			t.Cleanup(func() { require.NoError(t, client.Stop(context.Background())) })
 			return client
 		}
+
 		want := map[outcome.Verdict]struct{ calls, attempts int }{outcome.Succeeded: {1, 1}, outcome.Failed: {2, 2}, outcome.Stopped: {2, 1}}[cell.Want]
 
 		client := serve(stage.Locker)

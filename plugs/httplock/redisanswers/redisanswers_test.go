@@ -30,15 +30,19 @@ func TestAnswers(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: server.Addr(), MaxRetries: -1})
 	defer client.Close()
 	var answers httplock.Answers = redisanswers.New(client, time.Hour)
+
 	a, err := answers.Get(t.Context(), "k")
 	require.NoError(t, err)
 	require.Nil(t, a)
+
 	given := &httplock.Answer{Request: "r", Status: 201, Header: http.Header{"A": {"b", "c"}}, Body: []byte("\xff\x00")}
 	require.NoError(t, answers.Put(t.Context(), "k", given))
 	a, err = answers.Get(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, given, a)
 	require.Equal(t, time.Hour, client.TTL(t.Context(), "k").Val().Round(time.Minute))
+
+	// A store that is down must not look like one without the answer.
 	require.NoError(t, server.Close())
 	_, err = answers.Get(t.Context(), "k")
 	require.Error(t, err)
@@ -56,6 +60,7 @@ func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
 	require.NoError(t, err)
 	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))
+
 	anybody := func(*http.Request) string { return "anybody" }
 	h := httplock.Idempotent(l, redisanswers.New(client, time.Hour), anybody, redlock.WithWait(time.Minute))(http.NotFoundHandler())
 	for _, replayed := range []string{"", "true"} {
@@ -88,6 +93,7 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 			require.NoError(t, answers.Put(t.Context(), strconv.Itoa(key), &httplock.Answer{Request: "r", Verifier: "p", Status: 201, Body: make([]byte, size)}))
 		}
 	}
+
 	var statuses []int
 	for key := range sizes {
 		a, err := answers.Get(t.Context(), strconv.Itoa(key))
@@ -96,6 +102,7 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 		statuses = append(statuses, a.Status)
 	}
 	require.Equal(t, []int{201, 410, 410, 410, 201, 410}, statuses)
+
 	_, err := answers.Get(t.Context(), "new")
 	require.ErrorIs(t, err, httplock.ErrFull)
 	for _, key := range []string{"0", "idempotency:{limits}:keys", "idempotency:{limits}:bytes"} {
@@ -127,6 +134,7 @@ func TestAnswersThatExpiredMakeRoom(t *testing.T) {
 		a, err := lasting.Get(t.Context(), "k")
 		return a == nil && err == nil
 	}, time.Minute, time.Millisecond)
+
 	require.NoError(t, lasting.Put(t.Context(), "k", &httplock.Answer{Status: 201, Body: make([]byte, 1600)}))
 	a, err := lasting.Get(t.Context(), "k")
 	require.NoError(t, err)
@@ -192,12 +200,14 @@ func playNamespaces(t *testing.T, client redis.UniversalClient) {
 		})).ServeHTTP(w, r)
 		return fmt.Sprint(w.Code, w.Header()[httplock.ReplayedHeader])
 	}
+
 	for _, want := range []string{"200 []", "200 [true]"} {
 		for _, namespace := range []string{"", "shop:staging", "shop:production", "{}"} {
 			require.Equal(t, want, post(namespace, "k"), namespace)
 			require.Equal(t, "503 []", post(namespace, "one too many"), namespace)
 		}
 	}
+
 	require.Equal(t, []string{fmt.Sprintf("idempotency:%%7B%%7D:%x", sha256.Sum256([]byte("3:ann1:k")))},
 		client.ZRange(t.Context(), "idempotency:%7B%7D:{limits}:keys", 0, -1).Val())
 }
@@ -227,6 +237,7 @@ func TestAnswersOfEarlierVersions(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
+
 	w := replay(http.StatusCreated)
 	require.Equal(t, []any{http.StatusCreated, "paid", http.Header{"Location": {"/7"}, httplock.ReplayedHeader: {"true"}}}, []any{w.Code, w.Body.String(), w.Header()})
 	require.Equal(t, http.StatusNotFound, replay(http.StatusUnauthorized).Code)

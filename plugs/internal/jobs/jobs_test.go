@@ -18,7 +18,7 @@ type minutely struct{}
 
 func (minutely) Next(t time.Time) time.Time { return t.Truncate(time.Minute).Add(time.Minute) }
 
-func TestTheTickOfARun(t *testing.T) {
+func TestWithTick_PicksTheLatestTickThatIsDue(t *testing.T) {
 	const byHand = -1
 	for name, c := range map[string]struct{ due, now, want time.Duration }{
 		"on time":                      {time.Minute, time.Minute, time.Minute},
@@ -34,14 +34,17 @@ func TestTheTickOfARun(t *testing.T) {
 				start := time.Now()
 				l, _ := redlocktest.NewLocker(t, 3)
 				time.Sleep(time.Until(start.Add(c.now)))
+
 				var due time.Time
 				if c.due != byHand {
 					due = start.Add(c.due)
 				}
+
 				lease, err := l.TryAcquire(t.Context(), "job", jobs.WithTick(nil, minutely{}, due)...)
 				require.NoError(t, err)
 				run, _ := lease.Record()
 				require.Equal(t, c.want, run.Tick.Sub(start))
+
 				require.NoError(t, lease.Release(t.Context()))
 			})
 		})

@@ -28,12 +28,14 @@ func newTasks(l *redlock.Locker, opts ...redlock.LockOption) *jobs.Tasks {
 }
 
 // Without a period every task runs, and the hooks hear nothing of the refused WithRerun.
-func TestATaskWithoutAPeriod(t *testing.T) {
+func TestTasks_WithoutAPeriodEveryTaskRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var acquires []error
 		l, _ := redlocktest.NewLocker(t, 3, redlock.WithHooks(redlock.Hooks{
 			AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { acquires = append(acquires, e.Err) },
 		}))
+
+		// The handler's own error looks like the refusal of WithRerun.
 		own := &redlock.ConfigError{What: "rerun"}
 		for _, result := range []error{nil, own} {
 			again, err := newTasks(l).Do(t.Context(), "task", func(context.Context) error { return result })
@@ -53,12 +55,14 @@ func TestATaskRunsAgainAfterALostRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
 		crashes := nodes.NewLocker(t)
+
 		again, err := newTasks(crashes, hourly...).Do(t.Context(), "task", func(ctx context.Context) error {
 			require.NoError(t, crashes.Close())
 			return ctx.Err()
 		})
 		require.True(t, again)
 		require.ErrorIs(t, err, redlock.ErrLost)
+
 		time.Sleep(time.Minute)
 		calls := 0
 		for range 2 {
@@ -74,17 +78,19 @@ func TestATaskIsNotDoneByARunThatMayFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
 		broken := errors.New("broken")
+
 		require.ErrorIs(t, nodes.NewLocker(t).Do(t.Context(), "task", func(context.Context) error {
 			_, err := newTasks(l, hourly...).Do(t.Context(), "task", succeed)
 			require.ErrorIs(t, err, redlock.ErrHeld)
 			return broken
 		}, hourly...), broken)
+
 		_, err := newTasks(l, hourly...).Do(t.Context(), "task", succeed)
 		require.ErrorIs(t, err, redlock.ErrRunFailed)
 	})
 }
 
-func TestAStopThatUsesUpAnAttempt(t *testing.T) {
+func TestTasks_AHandlerThatIsOutOfTimeUsesUpAnAttempt(t *testing.T) {
 	for name, c := range map[string]struct {
 		option         redlock.LockOption
 		returns, wants error
@@ -110,6 +116,7 @@ func TestALongTTLUsesUpAnAttemptOnlyAtItsEnd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l, nodes := redlocktest.NewLocker(t, 1, redlock.WithTTL(time.Minute))
 			end := time.Now().Add(lasts)
+
 			again, err := newTasks(l, redlock.WithoutRenewal()).Do(t.Context(), "task", func(ctx context.Context) error {
 				if outage {
 					nodes.At(0).Kill()
@@ -118,6 +125,7 @@ func TestALongTTLUsesUpAnAttemptOnlyAtItsEnd(t *testing.T) {
 				require.WithinRange(t, time.Now(), end.Add(-time.Second), end)
 				return ctx.Err()
 			})
+
 			require.ErrorIs(t, err, redlock.ErrLost)
 			require.Equal(t, outage, again)
 		})
@@ -130,6 +138,7 @@ func TestABatchOfShortTasksRuns(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		nodes.At(0).Delay(5 * time.Millisecond)
 		tasks := newTasks(l)
+
 		var workers sync.WaitGroup
 		for range 8 {
 			workers.Go(func() {
@@ -147,6 +156,7 @@ func TestABacklogDoesNotKeepTheWorkers(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
 		long, err := nodes.NewLocker(t).Acquire(t.Context(), "task")
 		require.NoError(t, err)
+
 		sendBack := func(tasks *jobs.Tasks, n int) time.Duration {
 			start := time.Now()
 			for range n {
@@ -156,12 +166,16 @@ func TestABacklogDoesNotKeepTheWorkers(t *testing.T) {
 			}
 			return time.Since(start).Round(time.Second)
 		}
+
 		tasks := newTasks(l)
 		require.Equal(t, time.Second, sendBack(tasks, 100))
+
 		time.Sleep(5 * time.Second)
 		require.Equal(t, time.Second, sendBack(tasks, 100), "the next batch waits again")
+
 		require.Equal(t, 6*time.Second, sendBack(newTasks(l, redlock.WithWait(3*time.Second)), 2), "the caller's wait always applies")
 		require.Zero(t, sendBack(newTasks(l, redlock.WithWait(0)), 2))
+
 		require.NoError(t, long.Release(t.Context()))
 	})
 }
@@ -174,9 +188,12 @@ func TestARefusedTaskGoesBack(t *testing.T) {
 			require.ErrorIs(t, err, why)
 			return again
 		}
+
 		require.False(t, refused(strings.Repeat("x", 1<<20), redlock.ErrConfig), "no retry makes the name valid")
+
 		nodes.At(0).Kill()
 		require.True(t, refused("task", redlock.ErrNoQuorum))
+
 		require.NoError(t, l.Shutdown(t.Context()))
 		require.True(t, refused("task", redlock.ErrClosed))
 	})
@@ -189,6 +206,7 @@ func TestATaskIsNotDoneByARunThatWasHandedOn(t *testing.T) {
 		require.NoError(t, err)
 		_, err = lease.Ticket(t.Context(), time.Minute)
 		require.NoError(t, err)
+
 		again, err := newTasks(l, hourly...).Do(t.Context(), "task", succeed)
 		require.True(t, again)
 		require.ErrorIs(t, err, redlock.ErrHeld)

@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
-func TestTheTable(t *testing.T) {
+func TestRun_GivesEachCellItsVerdict(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -29,6 +29,7 @@ func TestTheTable(t *testing.T) {
 				stage := outcometest.NewStage(t, cell, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 				var got outcome.Result
 				run := func() { got = outcome.Run(t.Context(), stage.Locker, "order", stage.Handle) }
+
 				if cell.Act == outcometest.Panics {
 					require.PanicsWithValue(t, outcometest.ErrOwn, run)
 				} else {
@@ -40,6 +41,8 @@ func TestTheTable(t *testing.T) {
 					require.NoError(t, stage.Locker.Close())
 					require.Equal(t, cell.Fate.IsLoss(), strings.Contains(log.String(), "lost under its handler"))
 				}
+
+				// Whatever became of the first call, the successor acquires the lock.
 				retry := outcome.Run(t.Context(), stage.Successor, "order", stage.Handle, redlock.WithWait(time.Minute))
 				require.Equal(t, outcome.Result{Verdict: outcome.Succeeded}, retry)
 			})
@@ -48,7 +51,7 @@ func TestTheTable(t *testing.T) {
 }
 
 // A success uses up its period or tick in spite of a loss, and nothing else does.
-func TestTheTableForJobs(t *testing.T) {
+func TestRun_OnlyASuccessUsesUpAPeriodOrTick(t *testing.T) {
 	for kind, once := range map[string]func() redlock.LockOption{
 		"period": func() redlock.LockOption { return redlock.WithOncePer(time.Hour) },
 		"tick":   func() redlock.LockOption { return redlock.WithTick(time.Now()) },
@@ -58,10 +61,12 @@ func TestTheTableForJobs(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					stage := outcometest.NewStage(t, cell)
 					opts := []redlock.LockOption{once(), redlock.WithRerun()}
+
 					func() {
 						defer func() { _ = recover() }()
 						outcome.Run(t.Context(), stage.Locker, "report", stage.Handle, opts...)
 					}()
+
 					time.Sleep(time.Minute)
 					next := outcome.Run(t.Context(), stage.Successor, "report", stage.Handle, opts...)
 					require.Equal(t, cell.CountsAsDone(), errors.Is(next.Err, redlock.ErrDone), next.Err)
@@ -85,6 +90,7 @@ func TestASuccessAfterALossKeepsItsPeriod(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, _ := redlocktest.NewLocker(t, 1)
 				start := time.Now()
+
 				got := outcome.Run(t.Context(), l, "report", func(ctx context.Context) error {
 					lease, _ := redlock.FromContext(ctx)
 					c.mark(lease)
@@ -94,6 +100,8 @@ func TestASuccessAfterALossKeepsItsPeriod(t *testing.T) {
 					return nil
 				}, redlock.WithOncePer(time.Hour), redlock.WithRerun(), redlock.WithTTL(time.Second))
 				require.NotNil(t, got.Lost)
+
+				// The run has succeeded in spite of the loss. Its period, if any is left, ends at endsAt.
 				job, err := l.Job(t.Context(), "report")
 				require.NoError(t, err)
 				require.InDelta(t, c.endsAt, time.Since(start)+job.PeriodLeft, float64(10*time.Millisecond))
@@ -167,6 +175,8 @@ func TestALateRecordDoesNotProlongThePeriod(t *testing.T) {
 			other := nodes.NewLocker(t)
 			opts := []redlock.LockOption{redlock.WithOncePer(40 * time.Second), redlock.WithRerun()}
 			start := time.Now()
+
+			// Another caller breaks the lock and holds it for the time away, so the record has to wait.
 			got := outcome.Run(t.Context(), l, "report", func(ctx context.Context) error {
 				lease, _ := redlock.FromContext(ctx)
 				require.NoError(t, other.Break(ctx, "report", lease.Token()))
@@ -177,10 +187,13 @@ func TestALateRecordDoesNotProlongThePeriod(t *testing.T) {
 				return nil
 			}, opts...)
 			require.Equal(t, outcome.Succeeded, got.Verdict)
+
 			time.Sleep(time.Until(start.Add(away + 5*time.Second)))
 			run, err := other.LastRun(t.Context(), "report")
 			require.NoError(t, err)
 			require.Equal(t, recorded, run != nil)
+
+			// The period of 40 s is over, however late the record was written.
 			time.Sleep(time.Until(start.Add(42 * time.Second)))
 			require.NoError(t, other.Do(t.Context(), "report", func(context.Context) error { return nil }, opts...))
 		})
@@ -188,16 +201,18 @@ func TestALateRecordDoesNotProlongThePeriod(t *testing.T) {
 }
 
 // A lost lease that was not released would keep the successor out for its TTL, as that of a closed Locker does.
-func TestTheTableWithALongTTL(t *testing.T) {
+func TestRun_ReleasesALostLeaseWithALongTTL(t *testing.T) {
 	for _, cell := range outcometest.Cells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				stage := outcometest.NewStage(t, cell, redlock.WithTTL(time.Hour))
 				opts := []redlock.LockOption{redlock.WithOncePer(time.Hour), redlock.WithRerun(), redlock.WithWait(0)}
+
 				func() {
 					defer func() { _ = recover() }()
 					require.Equal(t, cell.Want, outcome.Run(t.Context(), stage.Locker, "report", stage.Handle, opts...).Verdict)
 				}()
+
 				time.Sleep(time.Minute)
 				next := outcome.Run(t.Context(), stage.Successor, "report", stage.Handle, opts...)
 				require.Equal(t, cell.CountsAsDone(), errors.Is(next.Err, redlock.ErrDone), next.Err)
