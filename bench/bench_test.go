@@ -49,6 +49,7 @@ func tiny() plan {
 func TestScenarios(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
+
 	for _, s := range scenarios() {
 		t.Run(s.id, func(t *testing.T) {
 			p := tiny()
@@ -57,6 +58,8 @@ func TestScenarios(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
+			// Only this library's problems fail the test. Those of its peers are logged.
 			for _, text := range r.Problems {
 				if strings.HasPrefix(text, nameRedlock) {
 					t.Error(text)
@@ -64,6 +67,8 @@ func TestScenarios(t *testing.T) {
 					t.Log(text)
 				}
 			}
+
+			// Every acquisition succeeds, no lease is lost and no key is left, as far as the scenario measures these.
 			metrics := []string{mSuccess, mKeys}
 			switch s.id {
 			case "S8":
@@ -82,6 +87,8 @@ func TestScenarios(t *testing.T) {
 					}
 				}
 			}
+
+			// The scenario measures what its targets need. Whether it reaches them depends on the machine.
 			for _, target := range targets() {
 				if target.scenario != s.id || target.n != n {
 					continue
@@ -148,6 +155,7 @@ func TestTargets(t *testing.T) {
 			for _, v := range c.ref {
 				r.add(c.t.metric, c.t.of, v)
 			}
+
 			got, ok := c.t.hold(r)
 			if ok == c.unmeasured {
 				t.Fatalf("measured: %v", ok)

@@ -27,6 +27,7 @@ func TestLink(t *testing.T) {
 			c.Close()
 		}
 	}()
+
 	l, err := newLink(t.Context(), echo.Addr().String(), time.Millisecond, time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
@@ -37,15 +38,18 @@ func TestLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	io.WriteString(conn, twoCommands)
 	conn.(*net.TCPConn).CloseWrite()
 	if got, err := io.ReadAll(conn); err != nil || string(got) != twoCommands {
 		t.Errorf("echo: %q, %v", got, err)
 	}
+
 	got := [...]int64{l.opened.Load(), l.open.Load(), l.commands.Load(), l.sent.Load(), l.received.Load()}
 	if want := [...]int64{1, 0, 2, int64(len(twoCommands)), int64(len(twoCommands))}; got != want {
 		t.Errorf("opened, open, commands, sent, received = %v, want %v", got, want)
 	}
+
 	l.close()
 	if _, err := l.dial(t.Context()); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("dial after close: %v", err)

@@ -17,11 +17,13 @@ import (
 func TestNetwork(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
+
 	p := tiny()
 	report, err := p.runNetwork(t.Context(), regexp.MustCompile("^N"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, r := range report.Rows {
 		if r.Figures[nameRedlock] == nil {
 			t.Errorf("%s was not measured", r.Metric)
@@ -37,6 +39,7 @@ func TestNetwork(t *testing.T) {
 			}
 		}
 	}
+
 	var out bytes.Buffer
 	if report.print(&out); !strings.Contains(out.String(), "| "+errNoEtcd.Error()) {
 		t.Errorf("etcd's column does not say that it is missing:\n%s", &out)
@@ -46,6 +49,7 @@ func TestNetwork(t *testing.T) {
 			t.Errorf("no %s in\n%s", s.id, &out)
 		}
 	}
+
 	if text, err := json.Marshal(output{Network: report}); err != nil || !bytes.Contains(text, []byte(`"target":1.1,"figures":{"redlock":{"value":`)) {
 		t.Errorf("%v: %.300s", err, text)
 	}

@@ -74,6 +74,7 @@ func read(t *testing.T, file string) string {
 func TestCommandsInTheFiles(t *testing.T) {
 	testmain.Long(t)
 	h := newHost(t)
+
 	lines := regexp.MustCompile(`(?m)^[*\d/]+ [*\d]+ \* \* \* root (.*)$`).FindAllStringSubmatch(read(t, "cron/redlock.cron"), -1)
 	require.Len(t, lines, 2)
 	for _, unit := range []string{"scheduler", "backup"} {
@@ -81,6 +82,8 @@ func TestCommandsInTheFiles(t *testing.T) {
 		require.Len(t, start, 1)
 		lines = append(lines, start...)
 	}
+
+	// Each command runs inside another run that holds its lock.
 	for _, line := range lines {
 		if strings.Contains(line[1], " elect ") {
 			continue // it would wait
@@ -92,6 +95,7 @@ func TestCommandsInTheFiles(t *testing.T) {
 		require.NoError(t, err, out)
 		require.Empty(t, out, "another has the name of %q", line[1])
 	}
+
 	h = newHost(t) // where no name is held; backup stands in two files, and runs once
 	for _, line := range lines[1:] {
 		name := regexp.MustCompile(`(\w+) -- `).FindStringSubmatch(line[1])[1]

@@ -151,6 +151,7 @@ func startLoad(t *testing.T, group redlock.Node) *lockLoad {
 	open := func() *redlock.Locker {
 		return locktest.OverRealGroup(t, []redlock.Node{group}, locktest.NoLog)
 	}
+
 	holder := open()
 	for i := range 4 {
 		lease, err := holder.Acquire(t.Context(), fmt.Sprint("held", i))
@@ -159,6 +160,7 @@ func startLoad(t *testing.T, group redlock.Node) *lockLoad {
 		time.Sleep(800 * time.Millisecond) // which spreads their renewals
 	}
 	load.grantedAt = time.Now()
+
 	running, cancel := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	load.stop = func() { cancel(); callers.Wait() }
@@ -231,6 +233,8 @@ func TestPlannedFailoverKeepsLeasesAndWrites(t *testing.T) {
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
 	load, old := g.startLoad(), g.Master
+
+	// An application writes to the old master throughout, and counts the writes that were acknowledged.
 	var acknowledged atomic.Int64
 	var refusal error
 	var writer sync.WaitGroup
@@ -243,16 +247,21 @@ func TestPlannedFailoverKeepsLeasesAndWrites(t *testing.T) {
 			}
 		}
 	})
+
 	code, out := g.failOver()
 	require.Zero(t, code, out)
 	writer.Wait()
 	require.NoError(t, g.Settled(t.Context()))
+
 	require.NotEqual(t, old, g.Master)
 	require.Contains(t, out, "its master is "+strings.Replace(g.Master.Addr(), ":", " port ", 1))
 	require.Regexp(t, "EOF|reset|READONLY|REDIRECT", refusal.Error())
+
+	// The new master has exactly the acknowledged writes.
 	orders, err := redistest.Admin(t, g.Master).Get(t.Context(), "orders").Int64()
 	require.NoError(t, err)
 	require.Equal(t, acknowledged.Load(), orders)
+
 	t.Log("the longest time without a grant:", load.finish(t))
 }
 

@@ -60,6 +60,7 @@ func metrics(t *testing.T) map[string]bool {
 func TestWhatIsAskedOfPrometheusIsThere(t *testing.T) {
 	var there map[string]bool
 	synctest.Test(t, func(t *testing.T) { there = metrics(t) })
+
 	var board struct {
 		Panels []struct {
 			Title   string
@@ -77,11 +78,14 @@ func TestWhatIsAskedOfPrometheusIsThere(t *testing.T) {
 			asked += target.Expr + "\n"
 		}
 	}
+
 	rules, err := os.ReadFile("prometheus/redlock.rules.yml")
 	require.NoError(t, err)
 	for _, expr := range regexp.MustCompile(`(?ms)expr:(.*?)\n        (?:for|labels):`).FindAllSubmatch(rules, -1) {
 		asked += string(expr[1]) + "\n"
 	}
+
+	// Labels begin with the same prefix as metrics, so the groupings and selectors are cut out first.
 	names := regexp.MustCompile(`\bredlock_\w+`).FindAllString(regexp.MustCompile(`\bby \([^)]*\)|\{[^}]*\}`).ReplaceAllString(asked, ""), -1)
 	require.Greater(t, len(names), 20)
 	for _, name := range names {

@@ -166,31 +166,39 @@ func (b *bothLanguages) excludeEachOther(name string) {
 
 func TestPythonAndGoExcludeEachOther(t *testing.T) {
 	testmain.Long(t)
+
 	t.Run("one node", func(t *testing.T) { startBoth(t, 1).excludeEachOther("a") })
+
 	t.Run("three nodes", func(t *testing.T) {
 		b := startBoth(t, 3)
 		b.excludeEachOther("a")
+
 		b.servers[0].Kill()
 		b.excludeEachOther("one down")
+
 		b.servers[1].Kill()
 		require.Regexp(t, "^NotAcquired.*ConnectionError", b.py.says(`with lock(nodes, "two down"): pass`))
 		require.Zero(t, redistest.Admin(t, b.servers[2]).Exists(t.Context(), "lock:two down").Val(), "a failed attempt is released")
 	})
+
 	t.Run("a node hangs", func(t *testing.T) {
 		testmain.Long(t)
 		b := startBoth(t, 3)
 		b.servers[0].Stop()
 		defer b.servers[0].Cont()
+
 		require.Contains(t, b.py.says(`with lock(nodes, "late", ttl=0.9): pass`), "NotAcquired", "the majority came after the TTL")
 		b.py.hold("a")
 		_ = b.isRefused("a")
 	})
+
 	t.Run("a Sentinel group", func(t *testing.T) {
 		testmain.Long(t)
 		py, group := startPython(t), locktest.StartGroup(t)
 		b := &bothLanguages{T: t, py: py, l: locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(group)}, quiet)}
 		require.NoError(t, b.l.Init(t.Context()))
 		py.do(fmt.Sprintf("nodes = [redis.Sentinel([%q.split(':')]).master_for(%q)]", group.Addrs()[0], group.Name))
+
 		b.excludeEachOther("a")
 	})
 }
@@ -244,6 +252,7 @@ func (b *bothLanguages) waitsFor(l *redlock.Locker, name string) <-chan *redlock
 
 func TestWhatPythonLoses(t *testing.T) {
 	testmain.Long(t)
+
 	t.Run("quarantine", func(t *testing.T) {
 		b := startBoth(t, 1)
 		lease := b.hold("inv", redlock.WithoutRenewal())
@@ -251,18 +260,23 @@ func TestWhatPythonLoses(t *testing.T) {
 		b.py.hold("inv")
 		require.NoError(t, lease.Err(), "both hold it")
 	})
+
 	t.Run("wake-ups and a turn", func(t *testing.T) {
 		testmain.Long(t)
 		b := startBoth(t, 1)
 		b.py.hold("inv")
 		first := b.waitsFor(b.l, "inv")
 		b.py.do("held.close()")
+
 		lease := <-first
+
+		// A Go waiter is first in the queue, so the released lock is reserved for it and Python is refused.
 		second := b.waitsFor(locktest.OverServers(t, b.servers), "inv")
 		require.NoError(t, lease.Release(t.Context()))
 		b.py.isRefused("inv")
 		<-second
 	})
+
 	t.Run("run records", func(t *testing.T) {
 		b := startBoth(t, 1)
 		require.NoError(t, b.hold("inv", redlock.WithOncePer(time.Hour)).Release(t.Context()))

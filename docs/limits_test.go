@@ -133,6 +133,7 @@ func byOption(option func(n int64) redlock.Option) func(*testing.T, *redlock.Loc
 func TestLimitsAreAcceptedAndNothingBeyond(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // package redsync logs its refusals there
+
 	for row, use := range refusals {
 		t.Run(row, func(t *testing.T) {
 			value := limitOf(t, row)
@@ -148,6 +149,7 @@ func TestLimitsAreAcceptedAndNothingBeyond(t *testing.T) {
 				require.NoError(t, try(n), "at %s", bound)
 				require.ErrorIs(t, try(n+outwards*step), redlock.ErrConfig, "beyond %s", bound)
 			}
+
 			least, most, hasMost := strings.Cut(strings.TrimPrefix(value, "at least "), " to ")
 			if least != "up" {
 				check(least, -1)
@@ -184,6 +186,7 @@ func TestLimitsAreTheConstantsOfTheCode(t *testing.T) {
 		value, err := types.Eval(token.NewFileSet(), nil, token.NoPos, m[1])
 		require.NoError(t, err)
 		want, _ := constant.Int64Val(value.Value)
+
 		got, _ := amount(t, limitOf(t, row))
 		require.Equal(t, want, got, row)
 	}

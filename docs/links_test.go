@@ -31,16 +31,19 @@ func TestStylePagesLeadSomewhere(t *testing.T) {
 			files = append(files, path)
 		}
 	}, ".go", ".lua", ".md")
+
 	link := regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]+))?\)`)
 	file := regexp.MustCompile("`([\\w./-]+\\.(?:go|lua))`")
 	headings := make(map[string]map[string]bool)
 	sources := "/" + strings.Join(files, "\n/") + "\n"
+
 	for _, path := range files {
 		if filepath.Ext(path) != ".md" {
 			continue
 		}
 		pages = append(pages, path)
 		text := page(t, path)
+
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -60,12 +63,14 @@ func TestStylePagesLeadSomewhere(t *testing.T) {
 				t.Errorf("%s: %s has no heading %q", path, target, m[2])
 			}
 		}
+
 		for _, m := range file.FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(sources, "/"+m[1]+"\n") {
 				t.Errorf("%s names %s, which is no file: name the one that is meant", path, m[1])
 			}
 		}
 	}
+
 	require.Greater(t, len(pages), 10)
 }
 

@@ -55,6 +55,7 @@ func TestOperationsCommands(t *testing.T) {
 		return out.String()
 	}
 	top := help()
+
 	cited := 0
 	for _, part := range regexp.MustCompile("(?s)```sh.*?```|`[^`\n]+`").FindAllString(operatorsPages(t), -1) {
 		for _, m := range command.FindAllStringSubmatch(part, -1) {
@@ -64,13 +65,16 @@ func TestOperationsCommands(t *testing.T) {
 				}
 				continue
 			}
+
 			cited++
-			own, _, _ := strings.Cut(m[3], " -- ")
+			own, _, _ := strings.Cut(m[3], " -- ") // later flags belong to the program that is run
 			for _, f := range flag.FindAllString(m[1]+own, -1) {
 				require.Contains(t, help(m[2]), f, "in %q", m[0])
 			}
 		}
 	}
+
+	// Patterns that no longer match the pages would check nothing.
 	require.Greater(t, cited, 40)
 }
 

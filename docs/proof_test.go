@@ -87,6 +87,7 @@ func TestStyleProofCommands(t *testing.T) {
 	command := regexp.MustCompile("go (?:-C (\\S+) )?test ([^`\n|]*?)-run (?:\"([^\"]+)\"|(\\S+?))([ `\n]|$)([^`\n|]*)")
 	tests := testsByFolder(t)
 	makefile := page(t, "Makefile")
+
 	for _, path := range proofPages {
 		text := page(t, path)
 		for _, m := range command.FindAllStringSubmatch(text, -1) {
@@ -99,6 +100,7 @@ func TestStyleProofCommands(t *testing.T) {
 			} else if m[1] == "" && path == "chaos_test/README.md" && strings.Contains(m[0], "Attack") {
 				folders = []string{"chaos_test"} // where that page says its commands run
 			}
+
 			first, second, _ := strings.Cut(m[3]+m[4], "/")
 			if bench := regexp.MustCompile(`-bench (\S+)`).FindStringSubmatch(m[6]); bench != nil {
 				first = "^Benchmark" + bench[1]
@@ -106,11 +108,13 @@ func TestStyleProofCommands(t *testing.T) {
 			pattern := regexp.MustCompile(first)
 			require.True(t, slices.ContainsFunc(folders, func(f string) bool { return slices.ContainsFunc(tests[f], pattern.MatchString) }),
 				"%s: %q runs no test in %v", path, m[0], folders)
+
 			if second != "" && first == "TestMutants" {
 				cases := strings.ReplaceAll(page(t, "test/guards/mutants_test.go"), " ", "_")
 				require.True(t, regexp.MustCompile(second).MatchString(cases), "%s: %q is no mutant", path, second)
 			}
 		}
+
 		for _, m := range regexp.MustCompile("(?m)(?:`|^    )make ([a-z-]+)").FindAllStringSubmatch(text, -1) {
 			require.Contains(t, makefile, "\n"+m[1]+":", "%s: make %s", path, m[1])
 		}

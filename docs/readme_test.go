@@ -172,6 +172,7 @@ func TestStyleReadmeHasTheMeasuredFaults(t *testing.T) {
 		"The server's clock":   {"`clock-jump` one"},
 		"Somebody deletes":     {"`delete-key` one"},
 	}
+
 	measured := make(map[string][]string)
 	for _, row := range table(page(t, "docs/chaos-testing.md"), "^`") {
 		for i, cell := range row {
@@ -181,6 +182,7 @@ func TestStyleReadmeHasTheMeasuredFaults(t *testing.T) {
 		}
 		measured[row[0]+" "+row[1]] = row[2:]
 	}
+
 	for fault, scenarios := range measuredAs {
 		rows := table(page(t, "README.md"), "^"+fault)
 		require.Len(t, rows, 1, fault)

@@ -58,6 +58,7 @@ func TestSnippetsAreThoseOfExamples(t *testing.T) {
 		}
 		return err
 	}))
+
 	pages, err := filepath.Glob("docs/*.md")
 	require.NoError(t, err)
 	for _, page := range append(pages, "README.md", "otelredlock/README.md") {

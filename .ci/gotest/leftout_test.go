@@ -21,6 +21,7 @@ func TestEverySkippedTestIsExplained(t *testing.T) {
 		}
 		fmt.Fprintf(&events, `{"Action":"skip","Package":"p","Test":%q}`+"\n", test)
 	}
+
 	var out bytes.Buffer
 	r := newReport(&out, io.Discard, []*testPackage{{path: "p", tests: map[string]kind{"TestSearch": compute, "TestAttack": campaign}}})
 	if _, err := r.read(strings.NewReader(events.String())); err != nil {
@@ -29,6 +30,7 @@ func TestEverySkippedTestIsExplained(t *testing.T) {
 	if err := r.summary(0, nestedModulesLeftOut); err != nil {
 		t.Fatal(err)
 	}
+
 	const want = `left out:
     2 long tests (make test-long)
     1 campaigns on real servers (make campaigns)

@@ -21,10 +21,13 @@ func TestLinksLeadToTheRepository(t *testing.T) {
 func TestPackagesHaveTheManPageCompletionAndLicences(t *testing.T) {
 	testmain.NeedProgram(t, "dpkg-deb")
 	t.Chdir("../..")
+
+	// The release is packed twice, and the script's diff requires the same bytes.
 	r, again := release{version: "v1.2.3", out: t.TempDir()}, release{version: "v1.2.3", out: t.TempDir()}
 	for _, r := range []*release{&r, &again} {
 		require.NoError(t, r.pack(target{"linux", "amd64"}, []byte("binary")))
 	}
+
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `diff -r . "$0"
 dpkg-deb -x *.deb .
 tar -xzf *.tar.gz

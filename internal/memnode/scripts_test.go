@@ -166,8 +166,10 @@ func TestReplicaRefusesWrites(t *testing.T) {
 	b := newBench(t)
 	b.Put("k", "a", time.Minute)
 	before := b.Replid()
+
 	b.Demote()
 	require.Equal(t, before, b.Replid())
+
 	for _, c := range []backend.Call{
 		acquire("k", "a", time.Second),
 		{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Hour},
@@ -181,10 +183,12 @@ func TestReplicaRefusesWrites(t *testing.T) {
 	} {
 		require.ErrorContains(t, b.do(c).Err, "READONLY", "%+v", c)
 	}
+
 	// What does not write is answered.
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Extend, Key: "k", Token: "b", TTL: time.Second}).Code)
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: "seal"}}).Code)
 	require.False(t, b.hello().Master)
+
 	b.Promote()
 	require.True(t, b.hello().Master)
 	require.NotEqual(t, before, b.Replid())

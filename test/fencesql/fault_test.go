@@ -84,6 +84,7 @@ func TestMariaDBEndsTheTransactionOfADeadlock(t *testing.T) {
 	if testmain.Short(t) {
 		levels = levels[:1]
 	}
+
 	on(t, levels, func(t *testing.T, d database) {
 		for _, swallows := range []bool{true, false} {
 			g := openGated(t, d)
@@ -95,13 +96,14 @@ func TestMariaDBEndsTheTransactionOfADeadlock(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.NoError(t, g.Write(t.Context(), "a", 35, "by 35"))
+
 			const update = "UPDATE data SET value = CONCAT(value, ?) WHERE name = ?"
 			err := g.gate.Do(t.Context(), "a", 36, func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, update, "36", "x")
 				require.NoError(t, err)
 				deadlocked := g.deadlock(t)
 				_, err = tx.ExecContext(ctx, update, "36", "y")
-				require.ErrorContains(t, err, "1213")
+				require.ErrorContains(t, err, "1213", "MariaDB's code for a deadlock")
 				require.NoError(t, <-deadlocked)
 				if swallows {
 					_, err = tx.ExecContext(ctx, update, "again", "y")
@@ -109,11 +111,13 @@ func TestMariaDBEndsTheTransactionOfADeadlock(t *testing.T) {
 				return err
 			})
 			require.Error(t, err)
+
 			if !swallows {
 				require.NotContains(t, g.value(t, "y"), "36")
 				require.NoError(t, g.Write(t.Context(), "a", 35, "again"), "36 was rolled back")
 				continue
 			}
+
 			require.ErrorContains(t, err, "must return the first error")
 			require.Contains(t, g.value(t, "y"), "again", "it stands")
 			require.ErrorIs(t, g.Write(t.Context(), "a", 35, "late"), fence.ErrStale, "and so does the number")
@@ -163,6 +167,7 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 	on(t, isolations(t), func(t *testing.T, d database) {
 		g := openGated(t, d)
 		require.NoError(t, g.Write(t.Context(), "a", 35, "old"))
+
 		ctx, cancel := context.WithCancel(t.Context())
 		err := g.gate.Do(ctx, "a", 36, func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, g.write, "a", "half")
@@ -170,6 +175,7 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 			later, cancelLater := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancelLater()
 			require.Error(t, g.Write(later, "a", 37, "new"), "it waits for us")
+
 			cancel() // the connection is closed with it
 			require.Eventually(t, func() bool {
 				_, err := tx.ExecContext(t.Context(), "SELECT 1")
@@ -177,12 +183,15 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 			}, time.Minute, time.Millisecond)
 			return nil
 		})
+
 		require.ErrorIs(t, err, context.Canceled)
 		require.NoError(t, g.Write(t.Context(), "a", 35, "again"), "36 left nothing")
 	})
+
 	if testmain.Short(t) {
 		return // MariaDB counts in seconds
 	}
+
 	for _, d := range every()[1:] {
 		t.Run("paused, "+d.name, func(t *testing.T) {
 			g := openGated(t, d)
@@ -190,6 +199,7 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 			if d.driver == "mysql" {
 				limit = "SET SESSION idle_transaction_timeout = 1"
 			}
+
 			err := g.gate.Do(t.Context(), "a", 36, func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, limit)
 				require.NoError(t, err)
@@ -198,6 +208,7 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 				require.Error(t, err)
 				return nil
 			})
+
 			require.Error(t, err)
 			require.Equal(t, "new", g.value(t, "a"))
 		})

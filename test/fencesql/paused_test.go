@@ -115,6 +115,7 @@ func holderMain(in io.Reader, out io.Writer) error {
 	if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
 		return err
 	}
+
 	l, err := r.locker()
 	if err != nil {
 		return err
@@ -126,6 +127,8 @@ func holderMain(in io.Reader, out io.Writer) error {
 		return err
 	}
 	n := uint64(lease.Fence())
+
+	// The holder writes with the same fencing token once now, and again for each line of its input.
 	answer := func() error {
 		texts := make(map[string]string)
 		for name, err := range r.write(ctx, n, "first") {
@@ -140,6 +143,7 @@ func holderMain(in io.Reader, out io.Writer) error {
 		}
 		return json.NewEncoder(out).Encode(texts)
 	}
+
 	if err := answer(); err != nil {
 		return err
 	}
@@ -210,11 +214,13 @@ func TestAPausedHolderWritesNothing(t *testing.T) {
 func share(t *testing.T) (r *resources, put *string) {
 	t.Helper()
 	testmain.NeedRedis(t)
+
 	servers, err := redisproc.StartN(context.Background(), 4, redisproc.Options{})
 	require.NoError(t, err)
 	for _, s := range servers {
 		t.Cleanup(func() { _ = s.Close() })
 	}
+
 	r = &resources{
 		File: filepath.Join(t.TempDir(), "file"), Redis: servers[3].Addr(),
 		SQLite: sqlite(t), Postgres: onPostgres("read committed").dsn(t), MariaDB: onMariaDB("repeatable read").dsn(t),
@@ -222,6 +228,7 @@ func share(t *testing.T) (r *resources, put *string) {
 	for _, s := range servers[:3] {
 		r.Nodes = append(r.Nodes, s.Addr())
 	}
+
 	for driver, dsn := range map[string]string{"sqlite": r.SQLite, "pgx": r.Postgres, "mysql": r.MariaDB} {
 		db := connect(t, driver, dsn)
 		_, err := db.ExecContext(t.Context(), "CREATE TABLE written (value TEXT NOT NULL)")
@@ -230,6 +237,7 @@ func share(t *testing.T) (r *resources, put *string) {
 		require.NoError(t, err)
 		require.NoError(t, gate.Create(t.Context()))
 	}
+
 	put = new(string)
 	var gate fence.Gate
 	server := httptest.NewServer(fence.Middleware(&gate, func(*http.Request) string { return job })(
@@ -239,6 +247,7 @@ func share(t *testing.T) (r *resources, put *string) {
 		})))
 	t.Cleanup(server.Close)
 	r.HTTP = server.URL
+
 	l, err := r.locker()
 	require.NoError(t, err)
 	require.NoError(t, l.Init(t.Context()))

@@ -59,6 +59,7 @@ func (s *server) run() (err error) {
 	if s.dir, err = os.MkdirTemp("", "fencesql"); err != nil { // short: a socket's path has 107 bytes
 		return err
 	}
+
 	attr := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if os.Getuid() == 0 { // database servers refuse to run as root
 		if attr.Credential, err = owner(s.user, s.dir); err != nil {
@@ -71,6 +72,7 @@ func (s *server) run() (err error) {
 	if err := s.cmd.Start(); err != nil {
 		return err
 	}
+
 	db, err := sql.Open(s.driver, s.dsn(s))
 	if err != nil {
 		return err

@@ -112,6 +112,8 @@ func TestTheRowHasTheSay(t *testing.T) {
 		turn, err := store.Enter(ctx, "poster", 30)
 		require.NoError(t, err)
 		require.EqualValues(t, 2, turn.Left)
+
+		// The other seller sells by the row's lock, which overtakes the holder's turn.
 		inside, sold := make(chan struct{}), make(chan error)
 		go func() {
 			<-inside // while the row is locked
@@ -122,15 +124,20 @@ func TestTheRowHasTheSay(t *testing.T) {
 			return left - 1, nil
 		}))
 		require.ErrorIs(t, <-sold, standin.ErrOvertaken)
+
+		// A sale that fails changes no stock.
 		boom := errors.New("boom")
 		require.ErrorIs(t, store.Alone(ctx, "poster", func(context.Context, int64) (int64, error) { return 0, boom }), boom)
+
 		_, err = store.Enter(ctx, "poster", 21)
 		require.ErrorIs(t, err, standin.ErrOvertaken, "a holder that was paused at the door")
+
 		turn, err = store.Enter(ctx, "poster", 30)
 		require.NoError(t, err)
 		require.EqualValues(t, 1, turn.Left, "sold once")
 		require.NoError(t, store.Sell(ctx, turn, 0))
 		require.NoError(t, store.Sell(ctx, turn, 0), "an answer that was lost, and the same again")
+
 		require.ErrorIs(t, store.Alone(ctx, "calendar", nil), sql.ErrNoRows)
 	})
 }

@@ -83,6 +83,7 @@ func TestTablesThatCannotHoldNumbers(t *testing.T) {
 			db := connect(t, c.d.driver, c.d.dsn(t))
 			run(t, db, "CREATE TABLE fences"+c.table)
 			g := gateOver(t, db, c.d)
+
 			for range 2 {
 				err := g.Do(t.Context(), "k", 35, nothing)
 				if c.rule == "" {
@@ -93,6 +94,7 @@ func TestTablesThatCannotHoldNumbers(t *testing.T) {
 				require.ErrorAs(t, err, &table)
 				require.Contains(t, table.Rule, c.rule)
 			}
+
 			var left int
 			require.NoError(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM fences WHERE name <> 'k'").Scan(&left))
 			require.Zero(t, left, "trying it out leaves nothing")
@@ -117,6 +119,7 @@ func TestAnUpdateThatChangesNothing(t *testing.T) {
 			refused(t, g, c.first)
 		})
 	}
+
 	t.Run("a trigger that keeps the old row", func(t *testing.T) {
 		db := connect(t, d.driver, d.dsn(t))
 		g := gateOver(t, db, d)
@@ -125,15 +128,18 @@ func TestAnUpdateThatChangesNothing(t *testing.T) {
 			"CREATE TRIGGER kept BEFORE UPDATE ON fences FOR EACH ROW EXECUTE FUNCTION kept()")
 		refused(t, g, "keeps an UPDATE from changing")
 	})
+
 	t.Run("row-level security", func(t *testing.T) {
 		dsn := d.dsn(t)
 		db := connect(t, d.driver, dsn)
 		require.NoError(t, gateOver(t, db, d).Create(t.Context()))
+
 		var schema string
 		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT current_schema()").Scan(&schema))
 		run(t, db, "CREATE ROLE app LOGIN", "ALTER TABLE fences ENABLE ROW LEVEL SECURITY",
 			"CREATE POLICY see ON fences FOR SELECT USING (true)", "CREATE POLICY add ON fences FOR INSERT WITH CHECK (true)",
 			"GRANT USAGE ON SCHEMA "+schema+" TO app", "GRANT SELECT, INSERT, UPDATE ON fences TO app")
+
 		refused(t, gateOver(t, connect(t, d.driver, strings.Replace(dsn, "user=postgres", "user=app", 1)), d), "keeps an UPDATE from changing")
 	})
 }

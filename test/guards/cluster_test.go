@@ -31,21 +31,26 @@ func takenOver(t *testing.T) error {
 	require.NoError(t, a.Init(t.Context()))
 	name := locktest.NameInBucket(t, 5)
 	require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
+
 	old := redis.NewClient(&redis.Options{Addr: c.Masters[0].Addr()})
 	heir := redis.NewClient(&redis.Options{Addr: c.Replicas[0][0].Addr()})
 	defer old.Close()
 	defer heir.Close()
+
 	// The replica loses its link and cannot log in again.
 	require.NoError(t, heir.ConfigSet(t.Context(), "masteruser", "nobody").Err())
 	require.NoError(t, heir.ConfigSet(t.Context(), "masterauth", "nothing").Err())
 	require.NoError(t, old.Do(t.Context(), "client", "kill", "type", "replica").Err())
 	lease, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
 	require.NoError(t, err)
+
+	// The replica, which lacks the lock, takes over, and the old master follows it.
 	require.NoError(t, heir.Do(t.Context(), "cluster", "failover", "takeover").Err())
 	require.Eventually(t, func() bool {
 		info, err := old.Info(context.Background(), "replication").Result()
 		return err == nil && redistest.Info(info, "role") == "slave"
 	}, 10*time.Second, time.Millisecond)
+
 	second, err := b.Acquire(t.Context(), name, redlock.WithWait(2*time.Second))
 	require.NoError(t, lease.Err(), "the machine was too slow for this TTL")
 	if err == nil {
@@ -151,6 +156,7 @@ func scenarioForcedFailover(t *testing.T) string { return forcedFailover(t, 1, 3
 // elect its successor have slots without a bucket.
 func scenarioLopsided(t *testing.T) string { return forcedFailover(t, 3, 1, 1, 2) }
 
+// forcedFailover replaces master 0 while client b is cut off together with it. Both clients then try for one lock for 20 s.
 func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, masters)
@@ -160,8 +166,10 @@ func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation s
 		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: votes, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
 		require.NoError(t, b.Init(t.Context()))
 		name := locktest.NameInBucket(t, 3) // of master 0
+
 		side.cut.Store(true)
 		f.FailOver(0, 3, 9, 1, 2, 3)
+
 		var held *redlock.Lease
 		for range 200 {
 			if held == nil {
@@ -175,6 +183,7 @@ func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation s
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		require.NotNil(t, held, "the quarantine of the new master is over")
 	})
 	return violation

@@ -116,6 +116,7 @@ func (c *faultyConn) carry(calls []backend.Call, replies []backend.Reply, next l
 	if c.link.isCut() || next(nil, nil) != nil { // a connection that is dead already uses up no fault
 		return io.EOF
 	}
+
 	unheard := make([]backend.Reply, len(calls))
 	switch f := c.link.takeFault(calls); {
 	case f.dropRequest:

@@ -98,6 +98,7 @@ func scenarioNoLag(t *testing.T) (violation string) {
 		}
 		a, b := over(old), over(promoted)
 		require.NoError(t, a.Init(t.Context()))
+
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		stops := time.AfterFunc(10*time.Second, func() {
@@ -106,11 +107,13 @@ func scenarioNoLag(t *testing.T) (violation string) {
 			}
 		})
 		defer stops.Stop()
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		start := time.Now()
 		_, err = b.Acquire(ctx, "x")
 		require.NoError(t, err)
+
 		if lease.Err() == nil {
 			violation = "two holders, one on each side of a cut through a group"
 		}
@@ -134,11 +137,14 @@ func beside(t *testing.T, stop func(old *memnode.Node)) (double bool) {
 		}
 		a, b := over(old), over(heir)
 		require.NoError(t, a.Init(t.Context()))
+
+		// The heir becomes a master with a copy of the old one's data, while the old one goes on.
 		heir.Demote()
 		heir.Restore(old.Snapshot())
 		heir.Promote()
 		stops := time.AfterFunc(10*time.Second, func() { stop(old) })
 		defer stops.Stop()
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		held, err := a.Acquire(ctx, "x", redlock.WithLabel("old side"))
@@ -359,14 +365,19 @@ func promoted(t *testing.T, runs int) (doubles map[string]int, after []time.Dura
 	a := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
 	b := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
 	require.NoError(t, a.Init(t.Context()))
+
 	for range runs {
+		// Both clients are connected to the present master before it is replaced.
 		for _, l := range []*redlock.Locker{a, b} {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		}
+
+		// The master grants a lock that its replica does not receive.
 		heir := g.Replicas[0].Addr()
 		endLag := lag(t, g.Master)
 		held, err := a.Acquire(t.Context(), "lacked", redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		require.NoError(t, g.OrderFailover(t.Context(), 0))
 		require.Eventually(t, func() bool {
 			_ = held.Extend(t.Context(), time.Second) // on the old master, so that it outlasts the promotion
@@ -374,12 +385,15 @@ func promoted(t *testing.T, runs int) (doubles map[string]int, after []time.Dura
 			return err == nil && addr == heir
 		}, 10*time.Second, 2*time.Millisecond)
 		promotion := time.Now()
+
 		standing := []*redlock.Lease{held}
 		if lease, err := a.TryAcquire(t.Context(), "late", redlock.WithoutRenewal()); err == nil {
 			standing = append(standing, lease)
 		} else {
 			require.True(t, errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld), "%v", err) // all have switched
 		}
+
+		// The second client tries each lock until it acquires it or the first lease has ended.
 		for len(standing) > 0 {
 			standing = slices.DeleteFunc(standing, func(lease *redlock.Lease) (over bool) {
 				name := lease.Names()[0]
@@ -394,10 +408,13 @@ func promoted(t *testing.T, runs int) (doubles map[string]int, after []time.Dura
 				return true
 			})
 		}
+
 		next, err := b.Acquire(t.Context(), "lacked")
 		require.NoError(t, err)
 		after = append(after, time.Since(promotion))
 		require.NoError(t, next.Release(t.Context()))
+
+		// The group is whole again before the next run.
 		endLag()
 		require.NoError(t, g.Settled(t.Context()))
 	}
@@ -458,13 +475,16 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 		a, b := locktest.OverGroup(t, here), locktest.OverGroup(t, there)
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+
 		held, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		time.Sleep(node.SentinelEvery - 100*time.Millisecond) // the sentinels are asked next before the copied key expires
 		mems[1].Restore(mems[0].Snapshot())
 		mems[1].Promote()
 		here.Names(1, 2)
 		there.Cut(1, 2)
+
 		for began := time.Now(); time.Since(began) < node.ConfirmationTTL; time.Sleep(100 * time.Millisecond) {
 			second, err := b.TryAcquire(t.Context(), "x")
 			if err != nil {
@@ -476,6 +496,7 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 			require.NoError(t, second.Release(t.Context()))
 			break
 		}
+
 		_ = held.Release(t.Context()) // it was lost
 	})
 	return violation

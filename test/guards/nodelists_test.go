@@ -49,6 +49,8 @@ func (r *listRun) begin(name string, list []int) {
 	r.rnd.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	r.notef("%s begins with %v", name, list)
 	l := &simHost{ListHost: locktest.NewListHost(r.t, locktest.NodesAt(r.mems, list...)), name: name, list: list}
+
+	// The host holds a lock of its own all the time, and acquires it again after a loss.
 	ctx, cancel := context.WithCancel(r.t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -65,6 +67,7 @@ func (r *listRun) begin(name string, list []int) {
 			}
 		}
 	}()
+
 	l.end = func() {
 		cancel()
 		<-done
@@ -146,6 +149,8 @@ func (r *listRun) play() (violation string) {
 	for _, name := range []string{"a", "b", "c"}[:2+r.rnd.IntN(2)] {
 		r.begin(name, r.list)
 	}
+
+	// While all hosts have the same list, no fault and no replaced server may cause a warning.
 	for range 12 {
 		r.pass(15 * time.Second)
 		switch r.rnd.IntN(6) {
@@ -162,6 +167,8 @@ func (r *listRun) play() (violation string) {
 			}
 		}
 	}
+
+	// One host starts again with a list in which some servers differ, so every host must be warned.
 	late := slices.Clone(r.list)
 	for i := range 1 + r.rnd.IntN(len(late)-1) {
 		late[i] = r.server()
@@ -169,6 +176,7 @@ func (r *listRun) play() (violation string) {
 	time.Sleep(seal.Quarantine(10 * time.Second)) // all vote again
 	r.again(0, late)
 	time.Sleep(seal.Quarantine(10*time.Second) + time.Minute)
+
 	for _, h := range r.hosts {
 		if !h.Warned() {
 			return "host " + h.name + " was not told that lists differ"

@@ -87,20 +87,24 @@ func lagging(t *testing.T) error {
 	two := redis.NewClient(&redis.Options{Addr: servers[1].Addr()})
 	defer one.Close()
 	defer two.Close()
+
 	locktest.MakeReplica(t, two, servers[0]) // before the seal: the first replica ever gives a master a new replid
 	require.NoError(t, a.Init(t.Context()))
 	require.Eventually(t, func() bool { // the copy has the seal…
 		return two.Exists(context.Background(), locktest.NodesOf(a).Deployment.SealKey).Val() == 1
 	}, 5*time.Second, time.Millisecond)
 	alone(t, two)
+
 	warm, err := b.TryAcquire(t.Context(), "other")
 	require.NoError(t, err)
 	require.NoError(t, warm.Release(t.Context()))
+
 	lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 	require.NoError(t, err)
 	locktest.MakeReplica(t, one, servers[1]) // …and lacks the lock
 	alone(t, one)
 	require.NoError(t, lease.Err(), "the machine was too slow for this TTL")
+
 	stolen, err := b.TryAcquire(t.Context(), "x")
 	if err == nil {
 		require.NoError(t, lease.Err(), "two holders at once")
@@ -169,16 +173,22 @@ func scenarioSealAtOnce(t *testing.T) (violation string) {
 			}
 			l, err := redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
 			require.NoError(t, err)
+
 			_, err = l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrQuarantined)
 			time.Sleep(10 * time.Second)
-			if n := d.seals.Load(); n > 3*20 {
+			const maxSealsPerNode = 20
+			if n := d.seals.Load(); n > 3*maxSealsPerNode {
 				violation = "a seal was written at full speed, although the node does not take it"
 			}
+
+			// The caller is told why the nodes have no seal.
 			_, err = l.TryAcquire(t.Context(), "x")
 			if !mutant.Off("SealAtOnce") && !cut {
 				require.ErrorContains(t, err, "OOM command not allowed (raise maxmemory")
 			}
+
+			// Once the nodes take the seal, the lock works without a new Locker.
 			d.cut.Store(false)
 			for _, mem := range mems {
 				mem.Refuse(backend.Seal, nil)
@@ -283,6 +293,8 @@ func scenarioUndoAtOnce(t *testing.T) (violation string) {
 		from, to := []int{0, 1, 2}, []int{3, 4, 5}
 		was := locktest.OverList(t, locktest.ListOf(mems, from), 0)
 		require.NoError(t, was.Init(t.Context()))
+
+		// The seals that open the new list, and those that retire it, are held on their way.
 		toOpen, toRetire := locktest.ListOf(mems, to), locktest.ListOf(mems, to)
 		opens, retires := holdSeals(toOpen, seal.Strict), holdSeals(toRetire, seal.Retired)
 		done := make(chan error, 2)
@@ -291,10 +303,14 @@ func scenarioUndoAtOnce(t *testing.T) (violation string) {
 		opens.wait(len(to))
 		go func() { done <- was.UndoReconfigure(t.Context(), toRetire) }()
 		retires.wait(len(to))
+
+		// The opening arrives first, while the undo is under way.
 		close(opens.open)
 		<-done
 		close(retires.open)
 		<-done
+
+		// The new list must grant no lock beside the old one.
 		lease, err := was.Acquire(t.Context(), "x")
 		require.NoError(t, err, "the old list is in force again")
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -347,9 +363,11 @@ func scenarioNoWitness(t *testing.T) (violation string) {
 				old := locktest.OverList(t, locktest.ListOf(mems, was), 0, quiet)
 				require.NoError(t, old.Init(t.Context()))
 				require.NoError(t, old.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+
 				before := []memnode.Snapshot{mems[0].Snapshot(), mems[1].Snapshot()}
 				require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, all), 1).Reconfigure(t.Context(), locktest.ListOf(mems, was)))
 				time.Sleep(time.Minute)
+
 				for i, b := range before {
 					forget(mems[i], b)
 				}
@@ -358,6 +376,8 @@ func scenarioNoWitness(t *testing.T) (violation string) {
 				} else {
 					old = locktest.OverList(t, locktest.ListOf(mems, was, 2), 0, quiet)
 				}
+
+				// A client of the new list holds the lock on the four added nodes alone.
 				held, err := locktest.OverList(t, locktest.ListOf(mems, all, 0, 1, 2), 1, quiet).Acquire(t.Context(), "x")
 				require.NoError(t, err)
 				second, err := old.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
@@ -365,6 +385,7 @@ func scenarioNoWitness(t *testing.T) (violation string) {
 					violation = "two nodes of the old list that " + what + " were sealed for it again, and granted"
 					_ = second.Release(t.Context())
 				}
+
 				mems[2].Resume()
 				require.NoError(t, held.Release(t.Context()))
 			})

@@ -26,6 +26,7 @@ func havoc(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
 		n := mems[rnd.IntN(len(mems))]
 		time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
 		long := time.Duration(rnd.IntN(1500)) * time.Millisecond
+
 		switch rnd.IntN(6) {
 		case 0:
 			n.Kill()
@@ -48,6 +49,7 @@ func havoc(ctx context.Context, rnd *rand.Rand, mems []*memnode.Node) {
 		case 5:
 			n.Flush()
 		}
+
 		time.Sleep(seal.Quarantine(time.Second)) // or the next fault would meet this node's quarantine
 	}
 }
@@ -175,6 +177,7 @@ func starved(t *testing.T, nodes int) (writes, vain int) {
 		opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
 		readers, writer := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
 		require.NoError(t, readers.Init(t.Context()))
+
 		stop := locktest.StartReaders(t, readers)
 		defer stop()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -182,6 +185,7 @@ func starved(t *testing.T, nodes int) (writes, vain int) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		wg.Go(func() { havoc(ctx, rand.New(rand.NewPCG(uint64(nodes), 7)), mems) })
+
 		for ctx.Err() == nil {
 			lease, err := writer.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
 			if err != nil {

@@ -97,6 +97,7 @@ func (m meeting) play(t *testing.T, seed uint64) (won int, first time.Duration) 
 	if m.call == nil {
 		m.call = oneLock
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		mems := locktest.InitialisedNodes(t, m.nodes)
@@ -105,6 +106,7 @@ func (m meeting) play(t *testing.T, seed uint64) (won int, first time.Duration) 
 			hosts[h] = m.host(t, mems, h, random)
 		}
 		m.damage(mems)
+
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		read, begin := false, time.Now()
@@ -121,6 +123,7 @@ func (m meeting) play(t *testing.T, seed uint64) (won int, first time.Duration) 
 					return
 				}
 				t.Cleanup(func() { _ = lease.Release(context.Background()) })
+
 				mu.Lock()
 				defer mu.Unlock()
 				if won == 0 {

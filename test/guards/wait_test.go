@@ -22,6 +22,8 @@ func scenarioOldHandle(t *testing.T) (violation string) {
 	locktest.WakeWorld(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) {
 		old, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
+		// A second caller of the same Locker waits, and takes over the lease with its token.
 		got := make(chan *redlock.Lease)
 		go func() {
 			lease, _ := a.Acquire(context.Background(), "x")
@@ -31,6 +33,8 @@ func scenarioOldHandle(t *testing.T) (violation string) {
 		require.NoError(t, old.Release(t.Context()))
 		lease := <-got
 		require.Equal(t, old.Token(), lease.Token(), "it was handed over")
+
+		// The keys still have the old handle's token, but belong to the new holder.
 		err = old.Release(t.Context())
 		synctest.Wait()
 		for _, n := range mems {
@@ -39,6 +43,7 @@ func scenarioOldHandle(t *testing.T) (violation string) {
 				return
 			}
 		}
+
 		require.ErrorIs(t, err, redlock.ErrReleased)
 		require.ErrorIs(t, old.Extend(t.Context(), time.Second), redlock.ErrReleased)
 		require.ErrorIs(t, old.Err(), redlock.ErrReleased)
@@ -99,6 +104,8 @@ func scenarioNoStandBack(t *testing.T) (violation string) {
 			})
 		}
 		time.Sleep(100 * time.Millisecond)
+
+		// The other process acquires the lock again and again, and records each wait.
 		var waited []time.Duration
 		for ctx.Err() == nil {
 			start := time.Now()
@@ -108,6 +115,7 @@ func scenarioNoStandBack(t *testing.T) (violation string) {
 			}
 		}
 		wg.Wait()
+
 		slices.Sort(waited)
 		if longest := waited[len(waited)-1]; longest > 250*time.Millisecond {
 			violation = fmt.Sprintf("a caller in another process starved for %v", longest)

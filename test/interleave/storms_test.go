@@ -168,23 +168,29 @@ func testStormsCatchMutants(t *testing.T, path string) {
 				broken, seed, _ := playOn(t, path, *playFirst, maxStorms, append(s.flags(), "-mutant", string(m))...)
 				require.NotEmpty(t, broken, "the mutant survived %d seeds of %s", maxStorms, s.name())
 				t.Logf("%s, seed %d: %s", s.name(), seed, broken)
+
 				broken, _, _ = playOn(t, path, seed, 1, s.flags()...)
 				require.Empty(t, broken, "the seed fails with the guard, too")
 			})
 		}
 	}
+
 	t.Run("min-replicas-to-write stands in for the sentinels", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, 10, "-faults", "sentinel-alone", "-mutant", "Unheard")
 		require.Empty(t, broken, "either guard is enough: see docs/design/proof.md")
 	})
+
+	// The remaining cases keep every guard, and show that the checkers notice a violation.
 	t.Run("one node's clock jumps", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "jump", "-workload", "enduring")
 		require.Contains(t, broken, "node 0 backs two tokens")
 	})
+
 	t.Run("no wake-up arrives", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "deaf")
 		require.Contains(t, broken, "was not woken")
 	})
+
 	t.Run("no lock is granted after a failover", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, 1, "-faults", "headless")
 		require.Regexp(t, "has granted no lock .* after the failover", broken)

@@ -44,6 +44,7 @@ func newStage(t *testing.T, original bool) *stage {
 	addrs := initialised(t, 3)
 	s := &stage{t: t, direct: redis.NewClient(&redis.Options{Addr: addrs[0]}), onDelay: func() {}}
 	t.Cleanup(func() { _ = s.direct.Close() })
+
 	var c []*redis.Client
 	for _, addr := range addrs {
 		proxy, err := faultproxy.New(addr)
@@ -53,6 +54,7 @@ func newStage(t *testing.T, original bool) *stage {
 		t.Cleanup(func() { _ = client.Close() })
 		s.proxies, c = append(s.proxies, proxy), append(c, client)
 	}
+
 	if original {
 		rs := theirs.New(theirpool.NewPool(c[0]), theirpool.NewPool(c[1]), theirpool.NewPool(c[2]))
 		s.mutex = func(expiry time.Duration, value string) eitherMutex {
@@ -60,6 +62,7 @@ func newStage(t *testing.T, original bool) *stage {
 		}
 		return s
 	}
+
 	rs := ours.New(ourpool.NewPool(c[0]), ourpool.NewPool(c[1]), ourpool.NewPool(c[2]))
 	t.Cleanup(func() { _ = rs.Close() })
 	s.mutex = func(expiry time.Duration, value string) eitherMutex {

@@ -91,6 +91,8 @@ func TestTheyHold(t *testing.T) {
 		if err := m.LockContext(ctx); err != nil {
 			t.Fatal(err)
 		}
+
+		// Our attempt is refused, and leaves redsync's keys as they are.
 		if _, err := b.ours.TryAcquire(ctx, "job"); !errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum) {
 			t.Errorf("TryAcquire of a name that redsync holds: %v, want ErrHeld", err)
 		}
@@ -99,6 +101,7 @@ func TestTheyHold(t *testing.T) {
 				t.Errorf("node %d has %q at the key after our attempt, want redsync's %q", i, v, m.Value())
 			}
 		}
+
 		if ok, err := m.UnlockContext(ctx); !ok || err != nil {
 			t.Errorf("redsync's unlock after our attempt: %v, %v", ok, err)
 		}
@@ -120,10 +123,12 @@ func TestWeHold(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		m := b.mutex("job")
 		if err := m.TryLockContext(ctx); err == nil {
 			t.Error("redsync got a name that we hold")
 		}
+
 		// The value is the bare token at the bare name, which is what makes the
 		// above work (promise P11); redsync's own undo must not have freed it.
 		have := 0
@@ -135,12 +140,14 @@ func TestWeHold(t *testing.T) {
 		if have <= len(b.nodes)/2 {
 			t.Errorf("%d of %d nodes have our token after redsync's attempt", have, len(b.nodes))
 		}
+
 		if err := le.Err(); err != nil {
 			t.Error(err)
 		}
 		if err := le.Release(ctx); err != nil {
 			t.Error(err)
 		}
+
 		// Release returns at a majority; redsync asks every node, and tries again.
 		if err := m.LockContext(ctx); err != nil {
 			t.Fatalf("redsync after our release: %v", err)
@@ -162,6 +169,7 @@ func TestWeWaitForThem(t *testing.T) {
 	if err := m.LockContext(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	var freed atomic.Bool
 	asked := make(chan struct{})
 	got := make(chan error, 1)
@@ -179,6 +187,7 @@ func TestWeWaitForThem(t *testing.T) {
 		}
 		got <- err
 	}()
+
 	<-asked
 	freed.Store(true)
 	if ok, err := m.UnlockContext(ctx); !ok || err != nil {
@@ -204,6 +213,7 @@ func TestContention(t *testing.T) {
 			counter++
 			inside.Add(-1)
 		}
+
 		var wg sync.WaitGroup
 		for range each {
 			wg.Go(func() {
@@ -237,6 +247,7 @@ func TestContention(t *testing.T) {
 			})
 		}
 		wg.Wait()
+
 		if n := overlaps.Load(); n > 0 {
 			t.Errorf("%d overlaps", n)
 		}

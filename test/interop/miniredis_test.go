@@ -127,6 +127,7 @@ func TestMiniredisWaitersTakeTurns(t *testing.T) {
 			return l.Do(ctx, "job", f, opts...)
 		}
 	}
+
 	for name, do := range map[string]do{
 		"plain": with(), "fair": with(redlock.WithFair()), "fenced": with(redlock.WithFencing()), "crash pause": with(redlock.WithCrashPause(time.Hour)),
 		"semaphore": func(l *redlock.Locker, ctx context.Context, f func(context.Context) error) error {
@@ -138,6 +139,7 @@ func TestMiniredisWaitersTakeTurns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := startMini(t)
+
 			var inside atomic.Int32
 			var wg sync.WaitGroup
 			for range 3 {

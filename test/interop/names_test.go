@@ -128,6 +128,7 @@ func TestOldAndNewNamesContend(t *testing.T) {
 		LockContext(ctx context.Context) error
 		Unlock() (bool, error)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var inside atomic.Int32

@@ -59,11 +59,13 @@ func rush(t *testing.T) (sold int, left int64, by map[By]int) {
 			d.Wait = time.Second
 			d.Think = 400 * time.Millisecond
 		}
+
 		time.AfterFunc(1500*time.Millisecond, func() { kill(nodes) })
 		time.AfterFunc(4*time.Second, func() {
 			nodes.At(0).Start()
 			nodes.At(1).Start()
 		})
+
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		for i := range 3 * stock {
@@ -86,6 +88,7 @@ func rush(t *testing.T) (sold int, left int64, by map[By]int) {
 			})
 		}
 		wg.Wait()
+
 		left = m.row.left
 	})
 	return sold, left, by
@@ -113,6 +116,7 @@ func TestAHolderByRedisIsOvertaken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			desks(t, 2, 1, c.way, func(t *testing.T, all []*Desk, nodes *redlocktest.Nodes, _ *Memory) {
 				all[0].Think, all[1].Wait = 5*time.Second, time.Second // within the lease, which lasts for 10 s
+
 				var errs [2]error
 				var how [2]By
 				var wg sync.WaitGroup
@@ -121,6 +125,7 @@ func TestAHolderByRedisIsOvertaken(t *testing.T) {
 				kill(nodes)
 				wg.Go(func() { how[1], errs[1] = all[1].Sell(t.Context(), "poster") })
 				wg.Wait()
+
 				require.NoError(t, errs[1])
 				require.Equal(t, ByDatabase, how[1])
 				sold := 1

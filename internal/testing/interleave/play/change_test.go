@@ -33,12 +33,16 @@ func (w *world) playChange() {
 		}
 		w.all.Go(func() { p.changing(w.all.Go) })
 	}
+
 	operator, first := w.begin(is), w.begin(was)
 	w.init(first)
 	saved := w.snapshots()
+
+	// Clients of the old setting are at work when the operator applies the new one.
 	run(was)
 	run(was)
 	interleave.Sleep(w.upTo(time.Second))
+
 	apply := func() error {
 		if reseals {
 			return operator.l.Reseal(context.Background())
@@ -48,9 +52,12 @@ func (w *world) playChange() {
 	for apply() != nil {
 		interleave.Sleep(ttl)
 	}
+
 	w.is, w.changed = is, time.Now()
 	seal, _, _ := w.nodes[0].Get("redlock:seal:lock:")
 	w.seal = strings.Split(seal, "|")
+
+	// Nodes forget the change, while clients of both settings start.
 	for range 5 {
 		interleave.Sleep(w.upTo(2 * time.Second))
 		w.forget(was.nodes, &saved)
@@ -58,6 +65,8 @@ func (w *world) playChange() {
 		run(was) // it has not heard of the change
 		interleave.Sleep(w.upTo(4 * time.Second))
 	}
+
+	// The faults end, and the deployment must settle on the new setting.
 	w.calm = true
 	w.s.Calm()
 	w.all.Wait()

@@ -67,6 +67,7 @@ func (s *storm) holdLong(g *grant, t terms, asked time.Time) {
 		}
 	}
 	latest := time.Now().Add(longTTL + stormTimeout)
+
 	granted, firstUntil := time.Now(), g.until()
 	check := func() {
 		s.checkUntil(g)
@@ -78,12 +79,14 @@ func (s *storm) holdLong(g *grant, t terms, asked time.Time) {
 			s.checkKeysExpire(g, latest)
 		}
 	}
+
 	check()
 	interleave.Sleep(s.upTo(briefHold))
 	if s.rand.IntN(3) == 0 {
 		s.sleepUnlessCalm(s.upTo(s.longHold() + stormTTL))
 	}
 	check()
+
 	if err := g.lease.Err(); err != nil && s.faults.punctual && time.Until(earliest) > briefHold {
 		s.violated("process %d has lost %s without a fault: %v", g.p.id, g.name, err)
 	}

@@ -140,6 +140,7 @@ func (l *link) Send(calls []backend.Call) {
 	if l.lost = l.lost || *l.route.cut; l.lost || l.err != nil {
 		return
 	}
+
 	trip := s.drawTrip(l.route.n, calls)
 	if l.lost = trip.isLost; l.lost {
 		return
@@ -147,6 +148,7 @@ func (l *link) Send(calls []backend.Call) {
 	if trip.resets {
 		l.fail(syscall.ECONNRESET)
 	}
+
 	calls = slices.Clone(calls)
 	l.transmit(trip.there, func() {
 		b.err = backend.Do(l.server, calls, b.replies)
@@ -154,6 +156,7 @@ func (l *link) Send(calls []backend.Call) {
 		s.checkBrokenKeys()
 		s.checkStaysUnlocked()
 		s.observeCalls(l.route.n, calls)
+
 		if trip.losesAnswer {
 			return
 		}

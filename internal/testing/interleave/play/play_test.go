@@ -42,6 +42,7 @@ func TestPlay(t *testing.T) {
 	mutant.Turn(mutant.Mutant(*guardOff))
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
+
 	play := chosenRun(t)
 	steps, collected, grants := 0, 0, 0
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
@@ -50,6 +51,7 @@ func TestPlay(t *testing.T) {
 			if *trace {
 				w.s.Trace = func(line string) { fmt.Println(line) }
 			}
+
 			if !w.s.Play(limit, func() { play(w) }) && w.broken == "" {
 				w.violated("%v long these have not returned: %v", limit, w.calls)
 			}
@@ -61,14 +63,18 @@ func TestPlay(t *testing.T) {
 				}
 				os.Exit(3)
 			}
+
 			steps, grants = steps+w.s.Steps(), grants+w.grants
 			fmt.Printf("seed %d, step %d: %x\n", seed, w.s.Steps(), w.s.Digest())
 		})
+
+		// The collector is off, so memory is freed here, between two seeds.
 		if steps-collected > stepsPerCollection {
 			runtime.GC()
 			collected = steps
 		}
 	}
+
 	fmt.Printf("%d seeds, %d steps, %d grants\n", *seeds, steps, grants)
 }
 

@@ -46,6 +46,7 @@ func (s *storm) useMutexes(p *process) {
 		g := s.granted(p, m.Lease(), false)
 		s.countGrant(g)
 		s.mutexLeases = append(s.mutexLeases, g.lease)
+
 		interleave.Sleep(s.upTo(briefHold))
 		for !s.calm && s.rand.IntN(4) > 0 {
 			s.sleepUnlessCalm(s.upTo(8 * stormTTL))
@@ -55,6 +56,7 @@ func (s *storm) useMutexes(p *process) {
 			_, _ = m.Extend() // this may replace the lease
 			s.mutexLeases = append(s.mutexLeases, m.Lease())
 		}
+
 		s.checkKeysStay(g, g.until())
 		s.gaveUp(g)
 		isOwnLease := m.Lease() == g.lease && g.lease.Err() == nil // otherwise the mutex unlocks by its value

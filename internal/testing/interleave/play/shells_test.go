@@ -232,12 +232,15 @@ func (p *process) hold(lease *redlock.Lease, reads bool) {
 	if *allKinds {
 		lease.Wanted() // so that it hears of those who ask
 	}
+
 	interleave.Sleep(w.upTo([]time.Duration{p.set.ttl / 20, 4 * p.set.ttl}[w.rand.IntN(2)]))
 	if w.rand.IntN(4) == 0 {
 		end := w.calling("Extend of %s by %d", name, p.id)
 		_ = lease.Extend(context.Background(), p.set.ttl)
 		end()
 	}
+
+	// A lease that becomes a ticket is not released: whoever redeems the ticket holds the lock next.
 	if *tickets && w.rand.IntN(2) == 0 {
 		end := w.calling("Ticket of %s by %d", name, p.id)
 		ticket, err := lease.Ticket(context.Background(), w.upTo(4*ttl))
@@ -247,6 +250,7 @@ func (p *process) hold(lease *redlock.Lease, reads bool) {
 			return
 		}
 	}
+
 	w.gaveUp(g)
 	defer w.calling("Release of %s by %d", name, p.id)()
 	if err := lease.Release(context.Background()); *orderly && isCutShortByClose(err) {

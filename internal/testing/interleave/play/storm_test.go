@@ -171,6 +171,7 @@ func (s *storm) startCaller(p *process) {
 		s.all.Go(func() { s.useMutexes(p) })
 		return
 	}
+
 	s.all.Go(func() {
 		for !s.calm || s.owed > 0 {
 			kind := s.workload.wishes[s.rand.IntN(len(s.workload.wishes))]
@@ -179,11 +180,13 @@ func (s *storm) startCaller(p *process) {
 			if errors.Is(err, redlock.ErrClosed) {
 				return
 			}
+
 			if err == nil {
 				g := s.granted(p, lease, kind == readLock)
 				s.countGrant(g)
 				s.checkFence(g)
 				s.checkWokenInTime(p, began)
+
 				switch {
 				case s.workload.long:
 					s.holdLong(g, terms, began)
@@ -194,6 +197,7 @@ func (s *storm) startCaller(p *process) {
 				}
 				s.giveUp(g)
 			}
+
 			interleave.Sleep(s.drawPause())
 		}
 	})
@@ -221,14 +225,17 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 		s.owed++
 		defer func() { s.owed-- }()
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if !s.faults.punctual && s.rand.IntN(4) == 0 {
 		defer interleave.AfterFunc(s.upTo(stormTTL>>s.rand.IntN(12)), cancel).Stop()
 	}
+
 	if len(s.tickets[contested]) > 0 && s.rand.IntN(2) == 0 {
 		return p.redeem(ctx, s.drawTicket(contested), opts...)
 	}
+
 	if s.workload.expires {
 		opts = append(opts, redlock.WithoutRenewal())
 	}
@@ -251,6 +258,7 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 	if s.workload.fenced && kind != readLock {
 		opts = append(opts, redlock.WithFencing())
 	}
+
 	defer s.calling("Acquire by %d", p.id)()
 	return p.request(ctx, contested, kind, opts)
 }

@@ -114,6 +114,7 @@ func (w *world) begin(set setting) *process {
 	if w.storm != nil {
 		nodeTimeout, p.clock.skew = stormTimeout, w.storm.drawSkew()
 	}
+
 	opts := []redlock.Option{
 		redlock.WithClock(p.clock), redlock.WithTTL(set.ttl), redlock.WithMaxTTL(set.ttl),
 		redlock.WithNodeTimeout(nodeTimeout), redlock.WithLogger(slog.New(slog.DiscardHandler)),
@@ -127,11 +128,13 @@ func (w *world) begin(set setting) *process {
 	if set.list > 0 {
 		opts = append(opts, redlock.WithListVersion(set.list))
 	}
+
 	l, err := redlock.New(p.list(set.nodes), opts...)
 	if err != nil {
 		panic(err)
 	}
 	locktest.SetRules(l, processRules{locktest.RulesOf(l), p})
+
 	p.l = l
 	w.processes = append(w.processes, p)
 	return p
