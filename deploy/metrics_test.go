@@ -57,7 +57,7 @@ func metrics(t *testing.T) map[string]bool {
 }
 
 // The dashboard and the rules ask for metrics that there are.
-func TestWhatIsAskedOfPrometheusIsThere(t *testing.T) {
+func TestDashboardAndRules_QueryOnlyExistingMetrics(t *testing.T) {
 	var there map[string]bool
 	synctest.Test(t, func(t *testing.T) { there = metrics(t) })
 

@@ -250,7 +250,7 @@ func (b *bothLanguages) waitsFor(l *redlock.Locker, name string) <-chan *redlock
 	return got
 }
 
-func TestWhatPythonLoses(t *testing.T) {
+func TestPythonLock_LacksQuarantineFairnessAndRunRecords(t *testing.T) {
 	testmain.Long(t)
 
 	t.Run("quarantine", func(t *testing.T) {

@@ -104,7 +104,7 @@ func TestOperationsNames(t *testing.T) {
 }
 
 // Every address that deploying.md or topologies.md recommends is one that the lock takes.
-func TestAddressesAreTaken(t *testing.T) {
+func TestRecommendedAddresses_Parse(t *testing.T) {
 	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/deploying.md")+page(t, "docs/topologies.md"), -1)
 	require.Greater(t, len(spans), 5)
 	for _, m := range spans {
@@ -117,7 +117,7 @@ func TestAddressesAreTaken(t *testing.T) {
 }
 
 // The page on scheduled jobs has the jobs of the file for cron, which a test of package deploy runs.
-func TestTheCrontabIsThatOfTheFile(t *testing.T) {
+func TestCrontabOfTheManual_MatchesTheDeployedFile(t *testing.T) {
 	jobs := regexp.MustCompile(`redlock run .*`).FindAllString(page(t, "deploy/cron/redlock.cron"), -1)
 	require.NotEmpty(t, jobs)
 	_, crontab, _ := strings.Cut(page(t, "docs/scheduled-jobs.md"), "```crontab\n")

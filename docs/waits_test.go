@@ -238,7 +238,7 @@ func TestTheGuidesWaitsLetAReleaseOutlastAShortOutage(t *testing.T) {
 }
 
 // In the first row, the quorum wait is for the release alone.
-func TestTheGuidesWaitsLetWorkComeHoweverLate(t *testing.T) {
+func TestTheGuidesWaitsLetMandatoryWorkOutlastALongOutage(t *testing.T) {
 	opts := guidesWaits(t)["must do its work, however late"]
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestATestAsksForItsSizeThroughWhatItMentions(t *testing.T) {
+func TestAsksForSize_FollowsMethodsAndTables(t *testing.T) {
 	p, err := readSource(t,
 		"func TestItself(t *testing.T) { testmain.Long(t) }",
 		"func TestByMethod(t *testing.T) { newStage().play(t) }",

@@ -32,10 +32,10 @@ func (b *between) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQ
 
 func (*between) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
-// TestARowThatCameIntoBeingIsLocked: another holder is the first to write the key
+// Another holder is the first to write the key
 // just after the UPDATE found no row, so the query sees a lower number in a row
 // that nothing has locked yet. A later holder would get in between.
-func TestARowThatCameIntoBeingIsLocked(t *testing.T) {
+func TestSQL_LocksARowThatAnotherWriterJustInserted(t *testing.T) {
 	dsn := onPostgres("read committed").dsn(t)
 	other := connect(t, "pgx", dsn)
 	first, err := fence.NewSQL(other, "fences", fence.Dollar)

@@ -103,9 +103,9 @@ func TestTheDatabaseTakesOver(t *testing.T) {
 	})
 }
 
-// TestTheRowHasTheSay is the one crossing that two locks cannot see, on each database:
+// This is the one crossing that two locks cannot see, on each database:
 // a holder by Redis has read the stock, another seller sells by the row's lock.
-func TestTheRowHasTheSay(t *testing.T) {
+func TestStandIn_RowLockOvertakesAHolderOfTheRedisLock(t *testing.T) {
 	on(t, usual()[:2], func(t *testing.T, d database) {
 		ctx, store := t.Context(), standin.SQL{DB: connect(t, d.driver, d.dsn(t))}
 		require.NoError(t, store.Create(ctx, "poster", 2))

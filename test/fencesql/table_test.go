@@ -57,7 +57,7 @@ func TestCreateTogether(t *testing.T) {
 }
 
 // A table that would let lower numbers through is refused before the first write.
-func TestTablesThatCannotHoldNumbers(t *testing.T) {
+func TestSQL_RefusesTablesThatCannotHoldFencingTokens(t *testing.T) {
 	lite, post, maria := usual()[0], usual()[1], usual()[2]
 	const key = " (name VARCHAR(512) PRIMARY KEY, fence "
 	for _, c := range []struct {
@@ -104,7 +104,7 @@ func TestTablesThatCannotHoldNumbers(t *testing.T) {
 
 // An UPDATE that is kept from changing the row is no number that was raised. A trigger and
 // row-level security do that without an error, for all rows or for some.
-func TestAnUpdateThatChangesNothing(t *testing.T) {
+func TestSQL_RefusesATableThatIgnoresItsUpdate(t *testing.T) {
 	d := usual()[1]
 	for name, c := range map[string]struct{ skips, first string }{
 		"for all rows": {"TRUE", "keeps an UPDATE from changing"},

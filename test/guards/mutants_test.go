@@ -364,10 +364,10 @@ var moreStories = []mutantCase{
 	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 
-// TestStoriesEndWell plays every scenario with all guards on. It needs no switches, so it can run with the race detector.
+// This test plays every scenario with all guards on. It needs no switches, so it can run with the race detector.
 //
 //gotest:compute
-func TestStoriesEndWell(t *testing.T) {
+func TestScenarios_FindNoViolationWithAllGuardsOn(t *testing.T) {
 	for _, c := range slices.Concat(mutantCases, moreStories) {
 		t.Run(c.name, func(t *testing.T) { require.Empty(t, c.scenario(t)) })
 	}

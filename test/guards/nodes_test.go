@@ -118,7 +118,7 @@ func alone(t *testing.T, c *redis.Client) {
 	require.NoError(t, c.Do(t.Context(), "replicaof", "NO", "ONE").Err())
 }
 
-func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
+func TestNode_IsQuarantinedAfterReplicatingALaggingCopy(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	err := lagging(t)

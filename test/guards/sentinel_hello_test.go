@@ -82,7 +82,7 @@ func scenarioOtherSentinels(t *testing.T) string {
 	return playHellos(t, helloOf(7, 0, "g"), helloOf(8, 1, "g"))
 }
 
-func TestHellosThatProveNoMaster(t *testing.T) {
+func TestSentinelHellos_ProveNoMasterIfMalformedSingleOrForeign(t *testing.T) {
 	require.Empty(t, playHellos(t, "", "not,a,hello"))
 	require.Empty(t, scenarioOneHello(t))
 	require.Empty(t, scenarioAnyMasterName(t))

@@ -83,8 +83,8 @@ func sizes(t *testing.T, f func(t *testing.T, b *both)) {
 	}
 }
 
-// TestTheyHold: redsync has the name, so we are refused; then it is ours.
-func TestTheyHold(t *testing.T) {
+// While redsync holds the lock, a Locker is refused. After the unlock, the Locker acquires it.
+func TestRedsyncHolder_ExcludesALocker(t *testing.T) {
 	sizes(t, func(t *testing.T, b *both) {
 		ctx := t.Context()
 		m := b.mutex("job")
@@ -115,8 +115,8 @@ func TestTheyHold(t *testing.T) {
 	})
 }
 
-// TestWeHold: we have the name, so redsync is refused; then it is redsync's.
-func TestWeHold(t *testing.T) {
+// While a Locker holds the lock, redsync is refused. After the release, redsync acquires it.
+func TestLockerHolder_ExcludesRedsync(t *testing.T) {
 	sizes(t, func(t *testing.T, b *both) {
 		ctx := t.Context()
 		le, err := b.ours.Acquire(ctx, "job")
@@ -161,8 +161,8 @@ func TestWeHold(t *testing.T) {
 	})
 }
 
-// TestWeWaitForThem: an Acquire that waits gets the name when redsync frees it.
-func TestWeWaitForThem(t *testing.T) {
+// A waiting Acquire returns the lock once redsync has unlocked it, and no sooner.
+func TestAcquire_WaitsUntilRedsyncUnlocks(t *testing.T) {
 	b := newBoth(t, 3)
 	ctx := t.Context()
 	m := b.mutex("job")

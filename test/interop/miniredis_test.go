@@ -78,7 +78,7 @@ func (m mini) awaitWaiters(l *redlock.Locker, n int) {
 	}, 30*time.Second, time.Millisecond)
 }
 
-func TestMiniredisNamesTheLine(t *testing.T) {
+func TestMiniredisErrorAdvisesTestMode(t *testing.T) {
 	m := startMini(t)
 	m.closeAfterConnections()
 	_, err := m.plainLocker(redlock.WithLogger(slog.New(slog.DiscardHandler))).Acquire(m.ctx, "job")

@@ -73,7 +73,7 @@ func TestOnlyImportsChange(t *testing.T) {
 }
 
 // The program of redsync's own README, as it stands in the module.
-func TestTheirReadme(t *testing.T) {
+func TestRedsyncReadme_RunsWithOurImports(t *testing.T) {
 	testmain.Long(t)
 	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", theirPath).Output()
 	require.NoError(t, err)

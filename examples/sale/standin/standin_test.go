@@ -152,8 +152,8 @@ func TestALateHolderDoesNotPushOutTheNext(t *testing.T) {
 	require.EqualValues(t, 2, m.row.left)
 }
 
-// TestWhatTheDatabaseWouldNotMend: a line that is too long, and a caller that goes.
-func TestWhatTheDatabaseWouldNotMend(t *testing.T) {
+// The database stands in only for a Redis that is down: not when the wait runs out, nor when the caller's context ends.
+func TestSell_DoesNotFallBackWhileTheLockIsHeld(t *testing.T) {
 	desks(t, 2, 5, right, func(t *testing.T, all []*Desk, _ *redlocktest.Nodes, _ *Memory) {
 		busy, err := all[0].Locker.Acquire(t.Context(), "product:poster")
 		require.NoError(t, err)

@@ -59,7 +59,7 @@ func TestNobodyWaitsForAMemberAfterClose(t *testing.T) {
 	}
 }
 
-func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
+func TestFetchView_LateCallersShareTheNextQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		m := f.retain(masterAddr)

@@ -53,7 +53,7 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 }
 
 // A look-up asks a bounded number of nodes, so a majority must not need more.
-func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
+func TestView_CountsOnlyBucketOwnersInAHugeCluster(t *testing.T) {
 	const masters = 512
 	var text strings.Builder
 	for i := range masters {
@@ -86,7 +86,7 @@ func TestOnlyTheOldOwnersReplyShowsThatItGaveUpABucket(t *testing.T) {
 	}
 }
 
-func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
+func TestView_FillsAMissingPortFromTheQueriedNode(t *testing.T) {
 	var v mergedView
 	require.NoError(t, v.learn("h:6380", "aaa 10.0.0.1:0@16379 master - 0 0 3 connected 0-16383"))
 	require.Equal(t, "10.0.0.1:6380", v.Owners[0].Addr)

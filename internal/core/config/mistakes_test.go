@@ -93,7 +93,7 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 }
 
 // Credentials and a socket's path may contain what marks another program's form.
-func TestAValidAddressIsNoForeignForm(t *testing.T) {
+func TestParse_AcceptsAddressesThatResembleForeignFormats(t *testing.T) {
 	const password = "a,password=b;c=d"
 	for list, nodes := range map[string]int{
 		"h": 1, "[::1]:1,g": 2, "redis+sentinel://h,g/m": 1, "redis://password=u@h/1": 1, "u:" + password + "@h:1": 1,

@@ -17,7 +17,7 @@ type other struct{ What, Value string }
 
 func (*other) Error() string { return "other" }
 
-func TestAConfigIsFoundAsTheTypeThatUsersKnow(t *testing.T) {
+func TestWrong_MatchesThePublicErrorTypeWithErrorsAs(t *testing.T) {
 	err := fmt.Errorf("node a: %w", Wrong("TTL", "1s", "must be longer"))
 	var known *alike
 	require.ErrorAs(t, err, &known)

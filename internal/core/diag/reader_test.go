@@ -30,7 +30,7 @@ func TestEachReaderGetsItsOwnAdvice(t *testing.T) {
 	require.Contains(t, ErrSilent.Error(), "--node-timeout")
 }
 
-func TestAServiceIsNotATest(t *testing.T) {
+func TestIsReadInTest_IsFalseOutsideATestBinary(t *testing.T) {
 	require.True(t, IsReadInTest())
 	inTestBinary = false
 	t.Cleanup(func() { inTestBinary = true })
@@ -75,7 +75,7 @@ func choosesReader(call *ast.CallExpr) bool {
 
 // Both readers get the messages of internal/core. Many of the root package's are about calls that the command never
 // makes, so those may name Go.
-func TestNoMessageAdvisesTheOtherReader(t *testing.T) {
+func TestMessages_DoNotMixAdviceForGoAndForTheCommand(t *testing.T) {
 	const root = "../../.."
 	checked := 0
 	for dir, forCommand := range map[string]bool{root: false, root + "/redsync": false, root + "/internal/core": true} {
@@ -113,7 +113,7 @@ func TestMisdirectedRejectsBadInput(t *testing.T) {
 	}
 }
 
-func TestATimeoutFromBeforeTheCommandsStartAdvisesItsFlag(t *testing.T) {
+func TestTimeout_NamesTheFlagEvenIfCreatedBeforeAdviseCommand(t *testing.T) {
 	early := Timeout(os.ErrDeadlineExceeded)
 	AdviseCommand()
 	t.Cleanup(func() { inCommand.Store(false) })

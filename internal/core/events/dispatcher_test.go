@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-func TestDropsAreReportedOnceByTheNextEventThatCan(t *testing.T) {
+func TestDispatcher_ReportsDroppedEventsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := NewDispatcher(NewLog(slog.New(slog.DiscardHandler), &clock.Machine{}))
 		slow := make(chan struct{})

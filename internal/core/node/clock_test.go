@@ -44,7 +44,7 @@ func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
 }
 
 // A busy machine delays many batches in a row, but a link that stays slow must still be noticed soon.
-func TestABurstOfLoadLeavesALinkNear(t *testing.T) {
+func TestRoundTrip_IgnoresAShortBurstOfLoad(t *testing.T) {
 	var r roundTrip
 	r.measure(near, 0)
 	const loaded = time.Millisecond

@@ -11,14 +11,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-func TestAFailoverOrAMigrationIsNoDenial(t *testing.T) {
+func TestIsDenial_ExcludesFailoversAndMigrations(t *testing.T) {
 	for text, want := range map[string]bool{"ERR quota": true, "READONLY replica": false, "TRYAGAIN later": false} {
 		err := diag.ClusterRefusal(errors.New(text))
 		require.Equal(t, want, isDenial(&Answer{Code: backend.Error, Err: err, Reply: &backend.Reply{Err: err}}), text)
 	}
 }
 
-func TestALateRenewalShowsNoVote(t *testing.T) {
+func TestShowsVote_IgnoresRenewalsOfASlowPipeline(t *testing.T) {
 	p := &NewMachine(Config{}).Pipeline
 	for _, p.slow = range []bool{false, true} {
 		require.Equal(t, !p.slow, p.showsVote(&Call{Op: backend.Extend}, &Answer{Code: backend.Mine}))
@@ -26,7 +26,7 @@ func TestALateRenewalShowsNoVote(t *testing.T) {
 }
 
 // Close waits for the queue, so on a slow link further tests could keep it from returning.
-func TestAClosingPipelineTestsNoWrites(t *testing.T) {
+func TestPipeline_QueuesNoWriteTestWhileClosing(t *testing.T) {
 	for closing, want := range map[bool]int{false: 1, true: 0} {
 		p := &NewMachine(Config{Deployment: &Deployment{}}).Pipeline
 		p.refusal.isOn = true

@@ -49,7 +49,7 @@ func TestAnOwedUndoExpires(t *testing.T) {
 	require.Empty(t, r.p.openUndos())
 }
 
-func TestAnUndoThatCloseFindsQueuedStaysOpen(t *testing.T) {
+func TestVoterClose_ReportsAQueuedUndoAsOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newVoterRig(t, far)
 		s.submit(undo()) // it waits for the dial

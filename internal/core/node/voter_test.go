@@ -112,7 +112,7 @@ func TestACallerWaitsWhileItsAnswerIsDelivered(t *testing.T) {
 	})
 }
 
-func TestALoneCallerWaitsForNobody(t *testing.T) {
+func TestVoter_DoesNotYieldForASingleCall(t *testing.T) {
 	for calls, gathers := range map[int]bool{1: false, 2: true} {
 		r := newRig(t, Plain, near)
 		for range calls {

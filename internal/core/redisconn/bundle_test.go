@@ -109,7 +109,7 @@ func TestABatchBundlesCallsWithLabels(t *testing.T) {
 }
 
 // NOSCRIPT leaves every release of a bundle unfinished. They are resumed one by one, and the first brings the source.
-func TestAResumedBundleBringsTheSource(t *testing.T) {
+func TestBundle_ResendsTheScriptAfterNOSCRIPT(t *testing.T) {
 	c, nc := scripted("*2\r\n:0\r\n:0\r\n", noScript, ":1\r\n", ":3\r\n")
 	calls := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}
 	r := make([]backend.Reply, 2)
@@ -122,7 +122,7 @@ func TestAResumedBundleBringsTheSource(t *testing.T) {
 	require.Equal(t, []string{"eval", "evalsha", "eval", "evalsha"}, nc.sent)
 }
 
-func TestOnlyAOneInABundleIsAGrant(t *testing.T) {
+func TestBundle_GrantsOnlyOnTheReplyOne(t *testing.T) {
 	for answer, want := range map[string]struct {
 		codes  []backend.Code
 		denied bool

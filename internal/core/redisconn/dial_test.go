@@ -37,7 +37,7 @@ func dropping(way ...string) func(context.Context, string) (net.Conn, error) {
 	}
 }
 
-func TestAnAddressThatIsSilentHoldsUpNobody(t *testing.T) {
+func TestDial_TriesTheNextAddressWhileOneIsSilent(t *testing.T) {
 	const timeout = 250 * time.Millisecond
 	for name, c := range map[string]struct {
 		addrs  []string
@@ -126,7 +126,7 @@ func answerDNS(query []byte) []byte {
 
 // With the ndots:5 of Kubernetes a name takes five look-ups. The search list is the machine's, so here one answer takes
 // the time of five.
-func TestAResolverHasATimeOfItsOwn(t *testing.T) {
+func TestDial_GivesTheResolverItsOwnTimeout(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -140,7 +140,7 @@ func TestAResolverHasATimeOfItsOwn(t *testing.T) {
 	require.NoError(t, conn.Close())
 }
 
-func TestAUsersDialerHasATimeOfItsOwn(t *testing.T) {
+func TestDial_GivesACustomDialerItsOwnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &redis.Options{Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) { return dropping(addr)(ctx, addr) }}
 		for timeout, want := range map[time.Duration]time.Duration{time.Millisecond: minLookupTime, time.Second: lookupSteps * time.Second} {

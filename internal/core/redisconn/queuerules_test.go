@@ -534,7 +534,7 @@ func TestNotifyWakesTheFirstEntries(t *testing.T) {
 }
 
 // A release must succeed even if its wake-up is refused.
-func TestAUserThatCannotWakeReleases(t *testing.T) {
+func TestRelease_SucceedsWithoutTheRightToWakeWaiters(t *testing.T) {
 	q := newRules(t)
 	q.stand("c.1w")
 	q.enlist("wk", "old")

@@ -53,7 +53,7 @@ func add(s *Scheduler[ticker], next func(now time.Duration) (due, end time.Durat
 	return ticks
 }
 
-func TestNoTimesOfOneLeaseDisturbAnother(t *testing.T) {
+func TestScheduler_ExtremeTimesOfOneLeaseDelayNoOther(t *testing.T) {
 	times := []time.Duration{math.MinInt64, math.MinInt64 + time.Second, -1, 0, 1, clock.Longest, math.MaxInt64}
 	for _, origin := range []time.Duration{-time.Hour, time.Hour} {
 		for _, due := range times {

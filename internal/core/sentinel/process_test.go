@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSightOfASentinel(t *testing.T) {
+func TestSightOf_JudgesByRunIDAndLastINFO(t *testing.T) {
 	for name, c := range map[string]struct {
 		runID, lastInfo string
 		age             time.Duration

@@ -21,7 +21,7 @@ func lineInOutage() (*Lines[int, int], *line[int, int]) {
 	return ls, li
 }
 
-func TestAWinEndsAnOutage(t *testing.T) {
+func TestFindings_AGrantEndsAnOutage(t *testing.T) {
 	ls, li := lineInOutage()
 	require.Error(t, li.findings.Outage)
 

@@ -35,7 +35,7 @@ func order(t *testing.T, seed uint64) (who []int, digest uint64) {
 	return who, digest
 }
 
-func TestASeedIsOneOrder(t *testing.T) {
+func TestSchedule_RepeatsItsOrderForTheSameSeed(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	first, digest := order(t, 1)
 	require.Len(t, first, 20)

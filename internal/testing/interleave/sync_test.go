@@ -60,7 +60,7 @@ func TestSomeSeedsLoseAnUpdateUnlessAMutexIsHeld(t *testing.T) {
 	require.Panics(t, mu.Unlock)
 }
 
-func TestOnceHoldsUpWhoComesSecond(t *testing.T) {
+func TestOnce_BlocksASecondCallerUntilTheFirstReturns(t *testing.T) {
 	require.Equal(t, seeds, play(t, func(*Schedule) {
 		var once Once
 		calls := 0
@@ -101,7 +101,7 @@ func TestSelectTakesAnyCaseThatIsReady(t *testing.T) {
 	require.Equal(t, map[int]bool{1: true, 2: true}, taken)
 }
 
-func TestStopsTakeTimeUntilItIsCalm(t *testing.T) {
+func TestStop_TakesNoTimeAfterCalm(t *testing.T) {
 	stops := func() time.Duration {
 		began := time.Now()
 		for range 50 {

@@ -34,7 +34,7 @@ func TestOnlyTheReleaseCheckPlaysOlderReleases(t *testing.T) {
 }
 
 // A build that ignored the overlay would compare this checkout with itself. 0.1 is the only release without "version".
-func TestACommandIsThatOfItsRelease(t *testing.T) {
+func TestCommand_IsBuiltFromItsRelease(t *testing.T) {
 	Each(t, V01, func(t *testing.T, r Release) {
 		out, err := exec.CommandContext(t.Context(), r.Command(t), "version").CombinedOutput()
 		require.Equal(t, r.Since(V02), err == nil, "%s", out)

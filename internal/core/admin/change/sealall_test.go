@@ -49,7 +49,7 @@ func TestALateNodeDecidesWhetherTheListIsEmpty(t *testing.T) {
 	}
 }
 
-func TestASealWithOtherSettingsPermitsNoSealOnceItIsLost(t *testing.T) {
+func TestSealUnlessEmpty_RefusesOnceASealWithOtherSettingsIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[2].Kill()
