@@ -98,11 +98,14 @@ func scenarioBucketSeal(t *testing.T) (violation string) {
 		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1))
 		require.NoError(t, a.Init(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+
 		copied := f.Mems[0].Snapshot()
 		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		f.Mems[1].Restore(copied)
 		f.Give(f.Those(0), 1, 9)
+
 		for lease.Err() == nil { // the first tries find out that the master was replaced
 			if other, err := b.TryAcquire(t.Context(), "x"); err == nil {
 				if lease.Err() == nil {
@@ -128,11 +131,13 @@ func deposed(t *testing.T, warm bool) (violation string) {
 		if warm {
 			require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
 		}
+
 		f.Give(f.Those(0), 3, 9, 1, 2, 3) // in the eyes of all others
 		for i := 1; i < 4; i++ {
 			f.Delay(i, 2*time.Millisecond)
 		}
 		time.Sleep(time.Minute) // nobody has asked the old one since
+
 		var lease *redlock.Lease
 		var err error
 		mutant.Guarded(func() { lease, err = a.Acquire(t.Context(), name) })
@@ -215,14 +220,19 @@ func scenarioSlotBack(t *testing.T) (violation string) {
 		name := locktest.NameInBucket(t, 5)
 		held, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
 		require.NoError(t, err)
+
+		// The slot moves to master 1, and b follows it.
 		f.Give([]int{5}, 1, 7)
 		_, err = b.TryAcquire(t.Context(), name)
 		require.Error(t, err)
 		synctest.Wait()
+
+		// The slot returns to master 0, which lacks the lock.
 		f.Mems[0].Delete(cluster.BucketTags()[5] + locktest.DefaultPrefix + name)
 		f.Give([]int{5}, 0, 9)
 		time.Sleep(2 * node.LookupTTL)
 		locktest.NodesOf(b).Voters[0].ForKey(locktest.DefaultPrefix + name).Drop()
+
 		for ; held.Err() == nil && violation == ""; time.Sleep(20 * time.Millisecond) {
 			if _, err := b.TryAcquire(t.Context(), name); err == nil && held.Err() == nil {
 				violation = "a bucket that came back gave away what it had lost elsewhere"

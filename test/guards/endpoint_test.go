@@ -20,11 +20,13 @@ func scenarioRolledBack(t *testing.T) (violation string) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
 		synctest.Wait() // for the spare connection
+
 		p.Promote()
 		p.One.Lead(p.Heir)
 		time.Sleep(time.Minute) // idle for longer than a quarantine
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		p.One.Lead(p.Old)
 		if second, err := p.B.TryAcquire(t.Context(), "x"); err == nil {
 			if held.Err() == nil {
@@ -64,13 +66,17 @@ func scenarioDroppedReplica(t *testing.T) (violation string) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
 		p.Heir.Follow(p.Old, "heir:6379")
+
 		p.Old.Cut(true)
 		p.Promote()
 		p.Two.Lead(p.Heir)
 		held, err := p.B.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		_, err = p.A.TryAcquire(t.Context(), "x")
 		require.ErrorContains(t, err, "a replica has been silent for")
+
+		// The old master no longer has a silent replica to show for the cut.
 		p.Old.DropReplicas()
 		time.Sleep(10 * time.Second)
 		if second, err := p.A.TryAcquire(t.Context(), "x"); err == nil {

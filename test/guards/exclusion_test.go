@@ -324,12 +324,14 @@ func TestAClockJumpGivesTwoHolders(t *testing.T) {
 			nodes := locktest.MemNodes(5)
 			a, b := locktest.OverMem(t, nodes, locktest.NoLog), locktest.OverMem(t, nodes, locktest.NoLog)
 			require.NoError(t, a.Init(t.Context()))
+
 			for _, n := range nodes[3:] {
 				n.RefuseAll(errors.New("LOADING Redis is loading the dataset in memory"))
 			}
 			first, err := a.TryAcquire(t.Context(), "x")
 			require.NoError(t, err)
 			synctest.Wait()
+
 			for _, n := range nodes[3:] {
 				n.RefuseAll(nil)
 			}

@@ -36,9 +36,11 @@ func scenarioSilentReplica(t *testing.T) (violation string) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
 		locktest.TimeToAcquire(t, p.B, "warm")
+
 		p.Old.Cut(true)
 		p.Promote()
 		p.Two.Lead(p.Heir)
+
 		for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(100 * time.Millisecond) {
 			first, err := p.A.TryAcquire(t.Context(), "x", redlock.WithoutRenewal())
 			if err == nil {
@@ -63,6 +65,7 @@ func scenarioLedBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
+
 		p.Promote()
 		p.One.Lead(p.Heir)
 		p.Two.Lead(p.Heir)
@@ -70,6 +73,7 @@ func scenarioLedBack(t *testing.T) (violation string) {
 		locktest.TimeToAcquire(t, p.A, "warm")
 		held, err := p.B.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		p.One.Lead(p.Old)
 		p.Heir.Reset()
 		second, err := p.A.TryAcquire(t.Context(), "x")
@@ -536,10 +540,12 @@ func slotBack(t *testing.T, lost ...string) (violation string) {
 		name := locktest.NameInBucket(t, 5)
 		held, err := locktest.OverFake(t, f.Votes(1)).Acquire(t.Context(), name, redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		for _, key := range append(lost, "lock:"+name) {
 			f.Mems[0].Delete(cluster.BucketTags()[5] + key)
 		}
 		f.Give([]int{5}, 0, 9)
+
 		second, err := locktest.OverFake(t, f.Votes(1)).TryAcquire(t.Context(), name)
 		if err == nil && held.Err() == nil {
 			violation = "a bucket that came back gave away what it had lost elsewhere"
@@ -562,12 +568,14 @@ func scenarioNamedAnew(t *testing.T) (violation string) {
 				_, err := l.TryAcquire(t.Context(), "x")
 				require.ErrorIs(t, err, redlock.ErrHeld)
 			}
+
 			f.Names(0, 1).Now()
 			time.Sleep(1500 * time.Millisecond)
 			if again := locktest.FindSecondHolder(t, l, held); again != "" {
 				violation = again
 				return
 			}
+
 			time.Sleep(seal.Quarantine(time.Second) + node.DeposedFor)
 			lease, err := l.TryAcquire(t.Context(), "x")
 			require.NoError(t, err, "and no process needs a restart")

@@ -31,11 +31,14 @@ func scenarioLoneWriteBack(t *testing.T) string {
 		for _, n := range mems[1:] {
 			n.Refuse(backend.Raise, errors.New("OOM command not allowed"))
 		}
+
 		var first redlock.Fence
 		if lease, err := b.TryAcquire(t.Context(), "x"); err == nil {
 			first = lease.Fence()
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
+		// The next grant comes from the two nodes that refused the write-back.
 		mems[0].Kill()
 		time.Sleep(50 * time.Millisecond)
 		second := locktest.GrantedFence(t, b)
@@ -69,8 +72,10 @@ func scenarioBlockStart(t *testing.T) string {
 		for _, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 		}
+
 		first, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		heir := make(chan *redlock.Lease)
 		go func() {
 			lease, _ := a.Acquire(t.Context(), "x")
@@ -81,6 +86,7 @@ func scenarioBlockStart(t *testing.T) string {
 		second := <-heir
 		require.Equal(t, first.Token(), second.Token(), "handed over")
 		require.NoError(t, second.Release(t.Context()))
+
 		third, err := b.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		if third.Fence() <= second.Fence() {
@@ -117,6 +123,7 @@ func scenarioFarWriteBack(t *testing.T) string {
 			n.StepClock(365*24*time.Hour + time.Duration(i)*time.Millisecond)
 		}
 		mems[2].Delay(20 * time.Millisecond) // its vote is open when the write-back goes out
+
 		for range 3 {
 			lease, err := b.Acquire(t.Context(), "x")
 			require.NoError(t, err)
@@ -139,6 +146,8 @@ func scenarioPastBlock(t *testing.T) string {
 		for _, n := range mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 		}
+
+		// The lease is handed over once for each fencing token of a block.
 		last, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		for range protocol.FenceBlock {
@@ -152,6 +161,7 @@ func scenarioPastBlock(t *testing.T) string {
 			last = <-heir
 		}
 		require.NoError(t, last.Release(t.Context()))
+
 		if locktest.GrantedFence(t, b) <= last.Fence() {
 			return "a hand-over had a number that the next grant had, too"
 		}

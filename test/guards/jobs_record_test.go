@@ -86,9 +86,11 @@ func scenarioUnseenRun(t *testing.T) string {
 			}
 			return nil
 		})
+
 		time.AfterFunc(time.Millisecond, func() { require.NoError(t, runOnce(t, mems, tick)) })
 		_, err := waiter.TryAcquire(t.Context(), "job", tick)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		time.Sleep(time.Minute)
 		return sinIfRuns(t, mems, tick)
 	})
@@ -107,6 +109,7 @@ func scenarioOneRemembers(t *testing.T) string {
 		tick := redlock.WithTick(time.Now())
 		require.NoError(t, runOnce(t, mems, tick))
 		synctest.Wait()
+
 		mems[0].Delete(backend.HistoryPrefix + "lock:job")
 		mems[1].Delete(backend.HistoryPrefix + "lock:job")
 		host := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
@@ -118,6 +121,7 @@ func scenarioOneRemembers(t *testing.T) string {
 			}
 			return err
 		})
+
 		if _, err := host.TryAcquire(t.Context(), "job", tick); err == nil {
 			return "a tick ran twice, though a node answered that it had run"
 		}
@@ -240,6 +244,7 @@ func undoesLate(t *testing.T, mems []*memnode.Node) (host *redlock.Locker, repea
 		}
 		return err
 	})
+
 	return host, func() {
 		require.NoError(t, mems[0].Exec(mems[0].NewSession(), []backend.Call{*undo.Load()}, make([]backend.Reply, 1)))
 	}

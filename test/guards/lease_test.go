@@ -190,6 +190,7 @@ func scenarioValidity(t *testing.T, rate float64, delay time.Duration) string {
 		for _, n := range mems {
 			n.Delay(0)
 		}
+
 		for lease.Err() == nil {
 			if _, err := b.TryAcquire(t.Context(), "x"); err == nil && lease.Err() == nil {
 				return "a second holder, before the first one's Context was done"
@@ -321,6 +322,7 @@ func scenarioNestedUnfenced(t *testing.T) string {
 	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, _ *redlock.Locker) string {
 		outer, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		inner, err := a.Acquire(outer.Context(), "x", redlock.WithReentry(), redlock.WithFencing())
 		if err == nil {
 			require.Zero(t, inner.Fence())
@@ -329,6 +331,8 @@ func scenarioNestedUnfenced(t *testing.T) string {
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "give WithFencing to the call that acquired the lock")
 		require.NoError(t, outer.Release(t.Context()))
+
+		// Under a lease with a fencing token, the nested call gets the same token.
 		fenced, err := a.Acquire(t.Context(), "x", redlock.WithFencing())
 		require.NoError(t, err)
 		inner, err = a.Acquire(fenced.Context(), "x", redlock.WithReentry(), redlock.WithFencing())
@@ -343,15 +347,18 @@ func scenarioKeptNot(t *testing.T) string {
 	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
 		lease := hold(t, a, "job", redlock.WithMinHold(800*time.Millisecond))
 		got := time.Now()
+
 		for _, n := range mems[:2] {
 			n.Hang()
 		}
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 		synctest.Wait() // both calls time out, or a broken connection would repeat the release itself
+
 		for _, n := range mems[:2] {
 			n.Reset() // or the release itself would still be answered
 			n.Resume()
 		}
+
 		time.Sleep(700*time.Millisecond - time.Since(got)) // a waiter's next poll may come after the min hold
 		second, err := b.Acquire(t.Context(), "job")
 		require.NoError(t, err)
@@ -392,6 +399,7 @@ func scenarioBlindGift(t *testing.T) string {
 		first, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		time.Sleep(15 * time.Millisecond) // over a hundredth of the TTL, and within the process's turn
+
 		var other *redlock.Lease
 		heir := locktest.NextHolder(t, a, first, func() {
 			require.NoError(t, b.Break(t.Context(), "x", first.Token()))
@@ -402,6 +410,7 @@ func scenarioBlindGift(t *testing.T) string {
 				_ = other.Release(t.Context())
 			}()
 		}, redlock.WithoutRenewal())
+
 		if other.Err() == nil && heir.Err() == nil {
 			violation = "a lease that Break had ended was handed to a new caller"
 		}
@@ -420,11 +429,15 @@ func scenarioShortCounter(t *testing.T) (violation string) {
 		opts := []redlock.Option{redlock.WithMaxTTL(24 * time.Hour), redlock.WithTTL(10 * time.Second), redlock.WithFencing()}
 		a, b := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
 		require.NoError(t, a.Init(t.Context()))
+
+		// The first grant comes from nodes 0 and 1, and has the fencing token of the fast clock.
 		full := errors.New("OOM command not allowed")
 		mems[2].Refuse(backend.Acquire, full)
 		first := locktest.GrantedFence(t, a)
 		synctest.Wait()
 		mems[2].Refuse(backend.Acquire, nil)
+
+		// The second comes from nodes 1 and 2, so only the counter on node 1 keeps the order.
 		time.Sleep(time.Hour + time.Minute)
 		mems[0].Refuse(backend.Acquire, full)
 		if second := locktest.GrantedFence(t, b); second <= first {
@@ -453,17 +466,20 @@ func scenarioAnyGroup(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		s := redlock.Shard(locktest.OverMem(t, []*memnode.Node{memnode.New("a", nil)}), locktest.OverMem(t, []*memnode.Node{memnode.New("b", nil)}))
 		require.NoError(t, s.Init(t.Context()))
+
 		names := []string{"x"}
 		for i := 0; len(names) < 2; i++ {
 			if name := fmt.Sprint("y", i); locktest.GroupFor(t, s, name) != locktest.GroupFor(t, s, "x") {
 				names = append(names, name)
 			}
 		}
+
 		both, err := s.AcquireAll(t.Context(), names)
 		if err != nil {
 			require.ErrorIs(t, err, redlock.ErrConfig)
 			return
 		}
+
 		one, err := s.TryAcquire(t.Context(), names[1])
 		if err == nil && both.Err() == nil && one.Err() == nil {
 			violation = "a name had two holders"
@@ -480,9 +496,11 @@ func scenarioHeldStays(t *testing.T) string {
 		mems[0].Delay(time.Millisecond) // the refusal is counted before the verdict
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		time.Sleep(500 * time.Millisecond)
 		value, _, _ := mems[2].Get("lock:x")
 		require.Equal(t, lease.Token(), value)
+
 		mems[0].Put("lock:x", "another holder", time.Second)
 		mems[1].Put("lock:x", "another holder", time.Second)
 		<-lease.Context().Done()

@@ -99,6 +99,7 @@ func scenarioLongAttemptDies(t *testing.T) string {
 			}
 			return err
 		}, locktest.NoLog)
+
 		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 		require.Error(t, err)
 		if !acquiresWithin(t, mems, 12*time.Second) {

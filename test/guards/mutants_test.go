@@ -401,9 +401,11 @@ func TestMutants(t *testing.T) {
 		playSwitched(t)
 		return
 	}
+
 	for _, c := range controls {
 		t.Run(c.name, c.run)
 	}
+
 	verbose := *mutantAll || testing.Verbose()
 	for _, c := range slices.Concat(mutantCases, moreStories) {
 		t.Run(c.name, func(t *testing.T) {
@@ -414,6 +416,7 @@ func TestMutants(t *testing.T) {
 			}
 		})
 	}
+
 	if !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // all cases have run
 		sites, err := mutant.Sites("../..")
 		require.NoError(t, err)

@@ -127,9 +127,11 @@ func (r *listRun) replace() {
 		spare = r.server()
 		r.pass(30 * time.Second)
 	}
+
 	r.notef("s%d is shut down", r.list[at])
 	r.mems[r.list[at]].Kill()
 	r.pass(20 * time.Second)
+
 	if spare < 0 {
 		spare = r.server()
 	}

@@ -404,10 +404,12 @@ func scenarioShortSeal(t *testing.T) (violation string) {
 		require.NoError(t, old.Init(t.Context()))
 		held, err := old.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Reseal(t.Context()))
 		time.Sleep(time.Second)
 		mems[0].Forget()
 		mems[1].Forget()
+
 		l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		second, err := l.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
 		require.NoError(t, err)
@@ -425,17 +427,21 @@ func scenarioSlowSealer(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
+
+		// The lease has the votes of nodes 0 and 1 alone.
 		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))
 		held, err := locktest.OverMem(t, mems).Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		synctest.Wait()
 		mems[2].Refuse(backend.Acquire, nil)
+
 		mems[1].Forget()
 		mems[1].StepClock(-time.Minute)
 		slow := locktest.OverMem(t, mems, redlock.WithClock(locktest.OffClock{By: -time.Minute}))
 		_, _ = slow.TryAcquire(t.Context(), "y")
 		synctest.Wait()
 		mems[1].StepClock(time.Minute)
+
 		second, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x")
 		if err == nil && held.Err() == nil {
 			violation = "a node that had just restarted voted"

@@ -34,9 +34,11 @@ func scenarioRecurringRetry(t *testing.T) string {
 			return errors.Join(next(calls, make([]backend.Reply, len(calls))), io.EOF)
 		}, locktest.NoLog, redlock.WithQuorumWait(time.Minute))
 		first := mustLock(t, redsync.Over(l).NewMutex("x", sameValue()))
+
 		deaf.Store(true)
 		go func() { _, _ = first.Unlock() }()
 		time.Sleep(2 * time.Second)
+
 		next := mustLock(t, mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour)))
 		deaf.Store(false)
 		time.Sleep(time.Minute)
@@ -72,6 +74,7 @@ func scenarioBareQuorum(t *testing.T) string {
 			require.NoError(t, l.Init(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
+
 			time.Sleep(time.Second)
 			mems[0].Hang()
 			time.Sleep(time.Minute)
@@ -79,6 +82,7 @@ func scenarioBareQuorum(t *testing.T) string {
 			if lease.Release(t.Context()) != nil {
 				return "the failure of one node of three has ended the lease"
 			}
+
 			time.Sleep(time.Minute)
 		}
 		return ""
@@ -95,13 +99,16 @@ func scenarioSpreadInOutage(t *testing.T) string {
 			l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithQuorumWait(time.Minute))
 			return l.Do(t.Context(), "job", func(context.Context) error { return nil }, scheduled, redlock.WithMinHold(2*time.Second))
 		}
+
 		require.NoError(t, run())
 		synctest.Wait()
+
 		for _, m := range mems {
 			m.Hang()
 			time.AfterFunc(5*time.Second, m.Resume)
 		}
 		defer time.Sleep(5 * time.Second)
+
 		if run() == nil {
 			return "the job has run twice"
 		}

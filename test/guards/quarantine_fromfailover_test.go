@@ -26,9 +26,11 @@ func onAgedGroup(t *testing.T, event func(own *locktest.FakeGroup, copied memnod
 		l := locktest.OverGroup(t, own, opts...)
 		require.NoError(t, l.Init(t.Context()))
 		time.Sleep(time.Hour)
+
 		copied := own.Mems[0].Snapshot()
 		held, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		_, err = locktest.OverGroup(t, event(own, copied), opts...).Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		if held.Err() == nil {
@@ -73,10 +75,12 @@ func scenarioBackWithinALookup(t *testing.T) (violation string) {
 		require.NoError(t, rival.Init(t.Context()))
 		time.Sleep(time.Hour)
 		require.NoError(t, rival.Do(t.Context(), "warm", func(context.Context) error { return nil }))
+
 		between := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2), locktest.NoLog)
 		require.NoError(t, between.Init(t.Context())) // which stands for a hand-over without a quarantine
 		held, err := between.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		mems[0].TakeOver(mems[0].Snapshot())
 		stale.Cut(0, 1, 2)
 		_, err = rival.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
@@ -96,14 +100,17 @@ func scenarioPlanOfAnEarlierTerm(t *testing.T) (violation string) {
 		g := locktest.NewFakeGroup(mems).Names(0, 1)
 		rival := locktest.OverGroup(t, g, locktest.NoLog)
 		require.NoError(t, rival.Init(t.Context()))
+
 		mems[0].Put("cached", "", time.Hour)
 		mems[0].Evict("cached")
 		rival.Check(t.Context())
+
 		between := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2), locktest.NoLog)
 		require.NoError(t, between.Init(t.Context()))
 		held, err := between.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
+
 		g.Names(0, 3).Now()
 		_, err = rival.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))
 		if err == nil && held.Err() == nil {

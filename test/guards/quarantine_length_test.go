@@ -321,8 +321,10 @@ func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) 
 		require.NoError(t, first.Init(t.Context()))
 		s.tries(first)
 		s.early = s.a.Snapshot()
+
 		rival := play(s)
 		require.NoError(t, s.held.Err(), "the lease has ended before its rival came")
+
 		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
 			if _, err := rival.TryAcquire(t.Context(), "x"); err == nil && s.held.Err() == nil {
 				violation = "two holders"

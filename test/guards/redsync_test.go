@@ -107,12 +107,15 @@ func scenarioExtendAfterExpiry(t *testing.T) string {
 			return next(calls, replies)
 		}, redlock.WithNodeTimeout(5*time.Second))
 		m := mustLock(t, redsync.Over(late).NewMutex("x"))
+
+		// The Extend is sent shortly before the default expiry of 8 s, and arrives after it.
 		time.Sleep(7500 * time.Millisecond)
 		extended := make(chan bool, 1)
 		go func() {
 			ok, _ := m.Extend()
 			extended <- ok
 		}()
+
 		time.Sleep(600 * time.Millisecond)
 		_, err := mustLock(t, mutexIn(t, mems)).Unlock()
 		require.NoError(t, err)

@@ -100,10 +100,12 @@ func (s *sharing) client(ctx context.Context, rnd *rand.Rand, l *redlock.Locker)
 		if dies {
 			opts = append(opts, redlock.WithoutRenewal())
 		}
+
 		lease, err := acquire(ctx, "x", opts...)
 		if err != nil {
 			continue
 		}
+
 		s.granted(lease, writer)
 		time.Sleep(time.Duration(rnd.IntN(600)) * time.Millisecond)
 		if !dies {
@@ -139,6 +141,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 			mems := locktest.MemNodes(3 + 2*int(seed%2))
 			opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
 			require.NoError(t, locktest.OverMem(t, mems, opts...).Init(t.Context()))
+
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
 			var wg sync.WaitGroup
@@ -150,6 +153,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 			wg.Go(func() { s.forgetTogether(ctx, rand.New(rand.NewPCG(seed, 98)), mems) })
 			wg.Wait()
 		})
+
 		if s.violation != "" {
 			return s
 		}

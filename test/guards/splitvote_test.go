@@ -83,6 +83,7 @@ func (m meeting) host(t *testing.T, mems []*memnode.Node, h int, random *rand.Ra
 		}
 		nodes = append(nodes, redlock.NodeOver(zoneDialer{locktest.FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return trip }}}))
 	}
+
 	l, err := redlock.New(nodes, locktest.NoLog)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })

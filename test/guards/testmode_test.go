@@ -75,15 +75,18 @@ func scenarioEndlessCopy(t *testing.T) (violation string) {
 		service := func() *redlock.Locker {
 			return locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		}
+
 		first, test := service(), leakedInto(t, mems)
 		for _, l := range []*redlock.Locker{first, test} {
 			_, err := l.Seal(t.Context(), 0)
 			require.NoError(t, err)
 		}
 		require.NoError(t, test.Close())
+
 		require.NoError(t, first.Do(t.Context(), "other", func(context.Context) error { return nil }))
 		time.Sleep(time.Minute)
 		require.NoError(t, first.Close())
+
 		time.Sleep(7 * 24 * time.Hour)
 		violation = restartUnder(t, mems, service())
 	})

@@ -60,14 +60,17 @@ func scenarioStaleGift(t *testing.T) (violation string) {
 		require.NoError(t, l.Init(t.Context()))
 		first, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		var second *redlock.Lease
 		var waiter sync.WaitGroup
 		waiter.Go(func() { second, err = l.Acquire(t.Context(), "x") })
 		synctest.Wait()
+
 		clock.afterNextReading.Store(int64(time.Minute))
 		require.NoError(t, first.Release(t.Context()))
 		waiter.Wait()
 		require.NoError(t, err)
+
 		if second.Token() == first.Token() {
 			violation = "a lease that had ended was handed over as new"
 		}
