@@ -30,6 +30,7 @@ func TestAdmission_IsRetriedAfterTheLeaseExpired(t *testing.T) {
 			}
 			return err
 		}, redlock.WithNodeTimeout(5*time.Second), redlock.WithTTL(time.Second), redlock.WithWait(0))
+
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
 		require.Equal(t, []redlock.Outcome{redlock.RunSucceeded}, outcomes(jobOf(t, l)))
 	})
@@ -51,6 +52,7 @@ func TestAdmission_WaitsForNoSlowNode(t *testing.T) {
 				l := w.locker(redlock.WithNodeTimeout(timeout), redlock.WithTTL(timeout), redlock.WithoutRenewal(), redlock.WithWait(0))
 				spoil(w.mems[2])
 				defer w.mems[2].Resume()
+
 				for i := range 20 {
 					began := time.Now()
 					require.NoError(t, l.Do(t.Context(), fmt.Sprint("order:", i), nothing, step))
@@ -65,11 +67,12 @@ func TestAdmission_WaitsForNoSlowNode(t *testing.T) {
 func TestAdmission_TakesFixedRoundTrips(t *testing.T) {
 	const trip = 80 * time.Millisecond
 	for name, want := range map[string][2]time.Duration{"period": {3, 2}, "tick": {3, 2}, "crash pause": {2, 1}} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			l := w.through(func(b batch) error {
 				time.Sleep(trip)
 				return b.send()
 			})
+
 			for range 3 { // the first connects
 				time.Sleep(2 * time.Hour)
 				_ = l.Health(t.Context())
@@ -77,7 +80,7 @@ func TestAdmission_TakesFixedRoundTrips(t *testing.T) {
 				lease := acquire(t, l, "job", steps[name]())
 				acquired := time.Now()
 				require.NoError(t, lease.Release(t.Context()))
-				require.Equal(t, want, [2]time.Duration{acquired.Sub(began) / trip, time.Since(acquired) / trip}, "%s: round trips", name)
+				require.Equal(t, want, [2]time.Duration{acquired.Sub(began) / trip, time.Since(acquired) / trip}, "round trips to acquire and release")
 			}
 		})
 	}
@@ -98,16 +101,20 @@ func TestAdmission_IsWithdrawnWhenCutShort(t *testing.T) {
 				return err
 			})
 			locktest.StopListWatch(l) // which Close would wait for first
+
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			want := map[bool]error{true: redlock.ErrClosed, false: context.Canceled}[closes]
 			go func() {
-				if <-written; closes {
+				<-written
+				if closes {
 					_ = l.Close()
 				}
 				cancel()
 			}()
+
 			require.ErrorIs(t, errOf(l.Acquire(ctx, "job", step)), want)
+
 			time.Sleep(time.Minute)
 			require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
 		})
@@ -127,10 +134,13 @@ func TestAdmission_IsWithdrawnWithoutAQuorum(t *testing.T) {
 			defer w.mems[b.node].Refuse(backend.Eval, nil)
 			return b.send()
 		})
+
 		err := runJob(t, l, nil, step, redlock.WithWait(0))
 		requireError(t, err, redlock.ErrNoQuorum, "OOM")
 		time.Sleep(time.Second)
 		require.Equal(t, redlock.JobStatus{Name: "job"}, jobOf(t, l))
+
+		// The nodes have room again after a minute.
 		time.AfterFunc(time.Minute, func() { full.Store(false) })
 		require.NoError(t, runJob(t, l, nil, step, redlock.WithWait(2*time.Minute)))
 	})
@@ -151,8 +161,10 @@ func TestAdmission_CountsAsFailedIfNotWithdrawn(t *testing.T) {
 			}
 			return b.send()
 		})
+
 		require.ErrorIs(t, runJob(t, l, nil, once, redlock.WithWait(0)), redlock.ErrNoQuorum)
 		require.NoError(t, l.Close())
+
 		w.mems.Start()
 		w.awaitQuarantine()
 		require.ErrorIs(t, runJob(t, w.locker(), nil, once), redlock.ErrRunFailed)
@@ -169,6 +181,7 @@ func TestAdmission_LeavesNoTraceOfARefusedLease(t *testing.T) {
 		}))
 		w.mems[0].Put(backend.CrashPrefix+"lock:job", "somebody", time.Hour)
 		time.AfterFunc(time.Second, func() { require.NoError(t, runJob(t, w.locker(), nil, redlock.WithWait(0))) })
+
 		require.NoError(t, runJob(t, l, nil, redlock.WithCrashPause(time.Minute), redlock.WithMinHold(5*time.Second)))
 		require.Equal(t, []string{"acquired <nil>", "released"}, heard)
 	})

@@ -24,24 +24,30 @@ func TestAcquireAll_HoldsAllLocksOrNone(t *testing.T) {
 	inWorld(t, setup{ttl: time.Second}, func(t *testing.T, w *world) {
 		l := w.fenced()
 		one := acquire(t, l, "b")
+		// While b is held, the multi-lock keeps none of the others.
 		require.ErrorIs(t, errOf(l.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithWait(300*time.Millisecond))), redlock.ErrHeld)
 		synctest.Wait()
 		require.NotContains(t, w.mems[0].Keys(), "lock:a")
+
 		require.NoError(t, one.Release(t.Context()))
 		all := acquireAll(t, l, []string{"a", "b", "c", "a"}, redlock.WithLabel("me"))
 		require.Equal(t, []string{"a", "b", "c"}, all.Names())
 		require.Greater(t, all.Fence(), one.Fence())
+
 		time.Sleep(10 * time.Second)
 		require.NoError(t, all.Err(), "renewed")
 		require.ErrorIs(t, errOf(w.locker().TryAcquire(t.Context(), "c")), redlock.ErrHeld)
+
 		require.NoError(t, all.Release(t.Context()))
 		synctest.Wait()
 		for _, key := range []string{"lock:a", "lock:b", "lock:c", "redlock:l:lock:b"} {
 			require.NotContains(t, w.mems[0].Keys(), key, key)
 		}
+
 		next := acquire(t, l, "c")
 		require.Greater(t, next.Fence(), all.Fence())
 		require.NoError(t, next.Release(t.Context()))
+
 		require.ErrorIs(t, errOf(l.AcquireAll(t.Context(), nil)), redlock.ErrConfig)
 	})
 }
@@ -62,13 +68,18 @@ func TestAcquireAll_LeavesNothingWhenItFails(t *testing.T) {
 			w.warm(l)
 			time.AfterFunc(c.hang, w.mems[1].Hang)
 			time.AfterFunc(600*time.Millisecond, w.mems[1].Resume)
+
 			require.ErrorIs(t, errOf(l.AcquireAll(cancelling(t, c.cancel, nil), names, redlock.WithWait(500*time.Millisecond))), c.want)
+
 			time.Sleep(300 * time.Millisecond)
 			w.gone("lock:a")
 			w.gone("lock:b")
+
+			// The failed call renews nothing, and has left the holder of c alone.
 			time.Sleep(time.Minute)
 			require.Zero(t, l.count(backend.Extend))
 			w.holds("lock:c", theirs.Token(), 0, 1, 2)
+
 			require.NoError(t, acquireAll(t, w.locker(), names[:2], redlock.WithWait(0)).Release(t.Context()))
 			require.NoError(t, theirs.Release(t.Context()))
 		})
@@ -94,6 +105,7 @@ func TestDoAll_DoesNotDeadlockOnOppositeOrders(t *testing.T) {
 				})
 			}
 			w.callers.Wait()
+
 			time.Sleep(time.Second)
 			w.gone("lock:a")
 			w.gone("lock:b")
@@ -110,6 +122,7 @@ func TestAcquireAll_TakesAtMost128Names_OnRedis(t *testing.T) {
 	for i := range 128 {
 		names = append(names, fmt.Sprint("name", i))
 	}
+
 	all, err := l.AcquireAll(t.Context(), append(names, names...), redlock.WithFencing(), redlock.WithLabel("me"))
 	require.NoError(t, err, "they are counted once")
 	require.Equal(t, names, all.Names())
@@ -118,6 +131,7 @@ func TestAcquireAll_TakesAtMost128Names_OnRedis(t *testing.T) {
 		s := statusOf(t, l, name)
 		require.Equal(t, []string{all.Token(), "me"}, []string{s.Token, s.Label})
 	}
+
 	require.NoError(t, all.Release(t.Context()))
 	requireError(t, errOf(l.AcquireAll(t.Context(), append(names, "one more"))), redlock.ErrConfig, "at most 128")
 	s := statusOf(t, l, names[0])
@@ -160,7 +174,7 @@ func TestAcquireAll_NeedsOneBucketInACluster_OnRedis(t *testing.T) {
 	require.NoError(t, err, "free on all three at once")
 	require.Greater(t, next.Fence(), all.Fence())
 	require.NoError(t, pinned.Break(t.Context(), "b", next.Token()))
-	require.Error(t, next.Release(t.Context()))
+	require.ErrorIs(t, next.Release(t.Context()), redlock.ErrLost)
 }
 
 // A multi-lock is never handed over, so it needs no block.
@@ -173,6 +187,7 @@ func TestAcquireAll_TakesOneFencingToken(t *testing.T) {
 		require.True(t, ok)
 		require.Equal(t, fmt.Sprint(all.Fence()), text, "what is stored is the one number")
 		require.NoError(t, all.Release(t.Context()))
+
 		var last redlock.Fence
 		for range 20 { // and the counters' order holds between the two kinds
 			require.NoError(t, l.DoAll(t.Context(), []string{"a", "x"}, func(ctx context.Context) error {
@@ -196,6 +211,7 @@ func TestAcquireAll_IsWokenByItsLastLock(t *testing.T) {
 					held := []*redlock.Lease{w.hold(hot), w.hold("other")}
 					w.join(0, w.process(), multiKind)
 					time.Sleep(3 * time.Second)
+
 					w.release(held[1-last])
 					time.Sleep(between)
 					freed := w.release(held[last])
@@ -214,10 +230,12 @@ func TestAcquireAll_IsNotStarvedByShortHolds(t *testing.T) {
 			w.keepBusy(i, busy, named([]string{hot, "other"}[i%2]), time.Duration(50+7*i)*time.Millisecond)
 		}
 		time.Sleep(time.Second)
+
 		began := time.Now()
 		w.keepBusy(len(all), l, multiKind, 50*time.Millisecond)
 		turn := 100*time.Millisecond + 4*w.roundTrip
 		time.Sleep(50 * turn)
+
 		for who := range len(all) + 1 {
 			require.Less(t, w.longestWait(who, began), 8*turn, "process %d", who)
 		}
@@ -236,6 +254,7 @@ func TestAcquireAll_LetsAHolderNest(t *testing.T) {
 					if innerIsHeld {
 						later(t, w.hold(names[1]), 3*time.Second)
 					}
+
 					w.join(1, w.process(), multiKind)
 					require.NoError(t, w.use(outer.Context(), 0, l, named(names[1]), 0, redlock.WithFair(), redlock.WithWait(5*time.Second+12*w.roundTrip)))
 					w.release(outer)
@@ -253,6 +272,7 @@ func TestAcquireAll_IsRefusedInOneRound(t *testing.T) {
 			names = append(names, fmt.Sprint("n", i))
 		}
 		w.hold(names[77])
+
 		l, began := w.process(), time.Now()
 		_, err := l.AcquireAll(w.ctx, names, redlock.WithWait(0))
 		w.within(1, time.Since(began), "a refusal")
@@ -305,6 +325,7 @@ func waitForAll(t *testing.T, seed uint64, roundTrip time.Duration, locks int, h
 				})
 			}
 		}
+
 		time.Sleep(5 * time.Second)
 		began := time.Now()
 		require.NoError(t, batch.DoAll(w.ctx, names, nothing))
@@ -326,6 +347,7 @@ func TestAcquireAll_IsNotStarvedByHandOvers(t *testing.T) {
 		locks           int
 		hold            holdTime
 	}
+
 	for _, c := range firstOrAll(t,
 		contest{rack, 2 * time.Second, 4, between(100*time.Millisecond, 300*time.Millisecond)},
 		contest{rack, 10 * time.Second, 8, between(300*time.Millisecond, 900*time.Millisecond)},
@@ -356,6 +378,7 @@ func TestAcquireAll_SharesPollsBehindOneLock(t *testing.T) {
 			w.start(who, l, besideHot(who), 0)
 		}
 		time.Sleep(3 * time.Second)
+
 		w.sentBy(l)
 		time.Sleep(4 * time.Second)
 		require.LessOrEqual(t, len(w.sentBy(l)), 7, "the polls of one caller")
@@ -363,8 +386,10 @@ func TestAcquireAll_SharesPollsBehindOneLock(t *testing.T) {
 		waiting := statusOf(t, w.process(), hot).Waiting
 		require.Len(t, waiting, 1)
 		require.Equal(t, callers, waiting[0].Callers)
+
+		// The entry counts a caller that joins, and not one that has given up.
 		w.join(callers, l, besideHot(0))
-		require.Error(t, errOf(besideHot(1).acquire(w.ctx, l, redlock.WithWait(time.Second))))
+		require.ErrorIs(t, errOf(besideHot(1).acquire(w.ctx, l, redlock.WithWait(time.Second))), redlock.ErrHeld)
 		time.Sleep(time.Second)
 		require.Equal(t, callers+1, statusOf(t, w.process(), hot).Waiting[0].Callers)
 
@@ -387,6 +412,7 @@ func TestAcquireAll_KeepsItsPlaceWhileItSharesPolls(t *testing.T) {
 			w.join(who, processes[who/2%2], besideHot(who))
 		}
 		time.Sleep(time.Minute)
+
 		time.AfterFunc(w.roundTrip/4, giveUp) // the nodes reserve the lock for it before they hear that
 		w.release(held)
 		require.Equal(t, upTo(8), w.order())
@@ -425,6 +451,7 @@ func TestAcquireAll_JoinsSharedPollsWithoutAPoll(t *testing.T) {
 		w.wait(l, besideHot(0))
 		time.Sleep(time.Second)
 		w.sentBy(l)
+
 		for who := range 100 {
 			w.wait(l, besideHot(1+who))
 		}
@@ -448,6 +475,7 @@ func TestAcquireAll_ExplainsAWaitWithSharedPolls(t *testing.T) {
 		}
 		w.callers.Wait()
 	}
+
 	inCase(t, "a new holder", setup{roundTrip: region}, func(t *testing.T, w *world) {
 		w.mems.Put(locktest.DefaultPrefix+hot, "first", 3*time.Second)
 		follow(w, func() {
@@ -458,6 +486,7 @@ func TestAcquireAll_ExplainsAWaitWithSharedPolls(t *testing.T) {
 			assert.InDelta(t, 6*time.Second, q.RetryAfter, float64(time.Second))
 		})
 	})
+
 	inCase(t, "an outage", setup{roundTrip: region}, func(t *testing.T, w *world) {
 		w.hold(hot)
 		defer w.mems.Resume()
@@ -476,6 +505,7 @@ func TestAcquireAll_SharesPollsOnlyAtTheLockThatRefusedIt(t *testing.T) {
 			w.wait(l, besideHot(who))
 		}
 		time.Sleep(time.Second)
+
 		later(t, held, time.Second)
 		w.served(time.Second+10*w.roundTrip, other, plainKind)
 	})
@@ -487,9 +517,11 @@ func TestAcquireAll_LetsTheEarlierCallerPoll(t *testing.T) {
 		held, own, l := w.hold(hot), w.hold("own 0"), w.process()
 		w.join(0, l, besideHot(0))
 		w.join(1, l, besideHot(1))
+
 		w.release(own)
 		time.Sleep(time.Second)
 		require.Len(t, w.entries(0, multiKind), 1)
+
 		w.release(held)
 		require.Equal(t, upTo(2), w.order())
 	})
@@ -515,6 +547,7 @@ func TestAcquireAll_GoesAheadOfSharedPollsWhenItAsks(t *testing.T) {
 		w.join(0, l, besideHot(0), redlock.WithAsking())
 		time.Sleep(time.Second)
 		require.Len(t, w.entries(0, multiKind), 2)
+
 		w.release(held)
 		require.Equal(t, upTo(2), w.order())
 	})

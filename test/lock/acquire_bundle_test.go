@@ -19,6 +19,7 @@ func TestWithLabel_ForbiddenLockFailsNoOtherCaller_OnRedis(t *testing.T) {
 	nodes := servers.restricted(t, "resetkeys")
 	servers.do(t, "acl", "setuser", "u", "~redlock:*", "~*allowed*")
 	l := newLocker(t, nodes, unhurried, locktest.NoLog, redlock.WithLabel("me"))
+
 	var callers sync.WaitGroup
 	for caller := range 16 {
 		callers.Go(func() {
@@ -33,5 +34,6 @@ func TestWithLabel_ForbiddenLockFailsNoOtherCaller_OnRedis(t *testing.T) {
 		})
 	}
 	callers.Wait()
+
 	require.Empty(t, servers[0].admin.Keys(t.Context(), "*allowed*").Val())
 }

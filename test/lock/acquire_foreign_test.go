@@ -72,10 +72,12 @@ func TestAcquire_ReportsAKeyWithoutATokenAsAForeignHolder_OnRedis(t *testing.T) 
 				for _, s := range servers {
 					redistest.PutType(t, s.admin, "lock:"+hot, keyType, ttl)
 				}
+
 				for _, k := range kindsAndOptions() {
 					_, err := k.acquire(t.Context(), l, redlock.WithWait(0))
 					t.Run(k.name, func(t *testing.T) { requireForeign(t, err, keyType, ttl) })
 				}
+
 				require.ErrorIs(t, l.Break(t.Context(), hot, "client:thread"), redlock.ErrHeld)
 				held, err := l.Held(t.Context(), "*")
 				require.NoError(t, err)
@@ -94,6 +96,7 @@ func TestAcquire_NamesAndSparesAKeyThatIsNoLock_OnRedis(t *testing.T) {
 	bare := servers.connected(t, redlock.WithKeyPrefix(""), redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)) // before there are keys
 	servers.do(t, "rpush", "orders", 1)
 	servers.do(t, "set", "user:1", "cached")
+
 	lease, err := bare.TryAcquire(t.Context(), "orders")
 	require.Nil(t, lease)
 	requireError(t, err, redlock.ErrHeld, "key orders is a list")
@@ -117,6 +120,7 @@ func TestAcquire_IgnoresAForeignKeyOnAMinority_OnRedis(t *testing.T) {
 	servers, l := onServers(t)
 	admin := servers[0].admin
 	redistest.PutType(t, admin, "lock:"+hot, "hash", 0)
+
 	for _, k := range kindsAndOptions() {
 		lease, err := k.acquire(t.Context(), l, redlock.WithWait(time.Minute))
 		require.NoError(t, err, k.name)
@@ -125,6 +129,7 @@ func TestAcquire_IgnoresAForeignKeyOnAMinority_OnRedis(t *testing.T) {
 		require.Empty(t, s.Foreign, k.name)
 		require.NoError(t, lease.Release(t.Context()), k.name)
 	}
+
 	require.Equal(t, "hash", admin.Type(t.Context(), "lock:"+hot).Val())
 }
 
@@ -137,10 +142,13 @@ func TestAcquire_FollowsAForeignHolder(t *testing.T) {
 				for _, mem := range w.mems[:2] {
 					mem.PutType("lock:"+hot, "hash", ttl)
 				}
+
 				requireForeign(t, errOf(k.acquire(w.ctx, l, redlock.WithWait(time.Second))), "hash", ttl)
+
 				w.start(1, l, k, time.Millisecond)
 				time.Sleep(stays - time.Since(began))
 				require.Empty(t, w.granted())
+
 				poll := time.Duration(0) // a waiter knows when the key expires, but not when it is deleted
 				if ttl != stays {
 					poll = waiters.PollEvery * 11 / 10
@@ -180,6 +188,7 @@ func TestInspect_GivesAForeignHolderTheTTLOfAQuorum(t *testing.T) {
 			for i, ttl := range c.ttls {
 				w.mems[i].PutType("lock:x", "hash", ttl)
 			}
+
 			s := statusOf(t, w.locker(), "x")
 			require.Equal(t, c.want, max(s.TTL, -1), c.ttls)
 		})

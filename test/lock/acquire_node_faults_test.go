@@ -66,6 +66,7 @@ func TestAcquire_SucceedsWithAMinorityInTrouble_OnRedis(t *testing.T) {
 			return s.Addr()
 		}
 	}
+
 	for name, c := range map[string]struct {
 		fault func(t *testing.T, s *realServer) (addr string)
 		word  string // of the finding
@@ -96,10 +97,12 @@ func TestAcquire_SucceedsWithAMinorityInTrouble_OnRedis(t *testing.T) {
 			require.NoError(t, warm.Do(t.Context(), "warm", nothing))
 			addrs := []string{servers[0].Addr(), c.fault(t, servers[1]), servers[2].Addr()}
 			fresh := overAddrs(t, addrs)
+
 			whole(t, fresh)
 			if addrs[1] == servers[1].Addr() {
 				whole(t, warm)
 			}
+
 			reports := fresh.Check(t.Context())
 			require.True(t, reports[0].OK && reports[2].OK, "%+v", reports)
 			if c.word != "" {
@@ -145,12 +148,15 @@ func TestAcquire_QuarantinesAnotherServerBehindAnAddress(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		require.Contains(t, newcomer.Keys(), "redlock:seal:lock:", "it is not used after 2 s")
+
 		w.mems[1].Kill()
 		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined, "an empty machine has no vote yet")
 		w.mems[1].Start()
+
 		time.Sleep(13 * time.Second) // max TTL 10 s: the quarantine is 12.1 s
 		w.mems[1].Kill()
 		require.NoError(t, l.Do(t.Context(), "x", nothing, redlock.WithWait(time.Second)), "and now it has one")
+
 		require.NoError(t, held.Err())
 		value, _, _ := newcomer.Get("lock:held")
 		require.Equal(t, held.Token(), value, "the lease was brought along")
@@ -167,6 +173,7 @@ func TestTryAcquire_AdvisesOnAnUnreachableMajority_OnRedis(t *testing.T) {
 		l := overAddrs(t, []string{fmt.Sprintf(addr, 1), fmt.Sprintf(addr, 2), fmt.Sprintf(addr, 3)}, redlock.WithNodeTimeout(5*time.Second))
 		requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, do)
 	}
+
 	servers, l := onServers(t)
 	for _, s := range servers[:2] {
 		s.Stop()
@@ -185,6 +192,7 @@ func TestAcquire_BoundsTheDefaultNodeTimeout(t *testing.T) {
 		var lease *redlock.Lease
 		require.LessOrEqual(t, took(func() { lease = acquire(t, long, "x") }), time.Second)
 		require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), time.Second)
+
 		w.mems[1].Hang() // and now nobody can decide
 		require.LessOrEqual(t, took(func() {
 			require.ErrorIs(t, errOf(long.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum)
@@ -199,6 +207,7 @@ func TestAcquire_BoundsTheDefaultNodeTimeout(t *testing.T) {
 			require.NoError(t, err, "TTL %v", ttl)
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
 		tiny := w.locker(redlock.WithTTL(20 * time.Millisecond)) // node timeout 5 ms: the floor
 		_, err := tiny.Acquire(t.Context(), "x", redlock.WithWait(time.Second))
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -214,6 +223,7 @@ func TestTryAcquire_DialsSlowNodesSparingly(t *testing.T) {
 		a := w.spy(redlock.WithNodeTimeout(30 * time.Millisecond))
 		require.NoError(t, acquire(t, a, "warm").Release(t.Context()))
 		w.mems.Delay(40 * time.Millisecond)
+
 		before := a.dials.Load()
 		for i := range 2000 { // 200 a second
 			w.callers.Go(func() { _, _ = a.TryAcquire(t.Context(), fmt.Sprint("name", i)) })
@@ -222,8 +232,10 @@ func TestTryAcquire_DialsSlowNodesSparingly(t *testing.T) {
 		dials := float64(a.dials.Load()-before) / 3 / 10
 		t.Logf("%.1f dials a second and node", dials)
 		require.LessOrEqual(t, dials, 34.0, "one at a time, each for a node timeout")
+
 		w.mems.Delay(0)
 		require.LessOrEqual(t, took(func() { acquire(t, a, "x") }), 600*time.Millisecond, "one dial, at most 500 ms away")
+
 		w.callers.Wait()
 		time.Sleep(time.Second)
 		for i := range 2000 {
@@ -238,6 +250,7 @@ func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 	t.Parallel()
 	servers, l := onServers(t)
 	flush := func() { servers.do(t, "script", "flush") }
+	// The cache is flushed before each step of a lease.
 	for range 20 {
 		flush()
 		lease := acquire(t, l, "x", redlock.WithLabel("me"))
@@ -249,6 +262,8 @@ func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 		flush()
 		require.NoError(t, lease.Release(t.Context()))
 	}
+
+	// The cache is flushed without a pause, until the first of the callers is done.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg sync.WaitGroup
@@ -259,6 +274,7 @@ func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 			}
 		})
 	}
+
 	for range 8 {
 		wg.Go(func() {
 			for range 50 {
@@ -288,11 +304,13 @@ func TestTryAcquire_FailsOnFullServersWhileLeasesGoOn_OnRedis(t *testing.T) {
 		for _, lease := range leases {
 			servers.await(t, "lock:"+lease.Names()[0], true)
 		}
+
 		servers.do(t, "config", "set", "maxmemory", "1")
 		for _, err := range []error{errOf(l.TryAcquire(t.Context(), "new")), errOf(l.AcquireShared(t.Context(), "shared", redlock.WithWait(0)))} {
 			requireError(t, err, redlock.ErrNoQuorum, "OOM")
 			require.NotErrorIs(t, err, redlock.ErrHeld)
 		}
+
 		for _, lease := range leases {
 			key := "lock:" + lease.Names()[0]
 			require.NoError(t, lease.Extend(t.Context(), 10*time.Second), key)
@@ -403,6 +421,7 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 		nodes.At(0).SetMaxMemory(1<<20, "volatile-lru")
 		a, b := nodes.NewLocker(t), nodes.NewLocker(t)
 		require.NoError(t, a.Init(t.Context()))
+
 		for round := range 3 { // each eviction is one more
 			lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 			require.NoError(t, err, "round %d", round)
@@ -414,6 +433,7 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 			require.Error(t, lease.Err(), "it had ended by then")
 			nodes.At(0).Delete("lock:x")
 		}
+
 		// With a policy that evicts nothing any more the seal stands.
 		nodes.At(0).SetMaxMemory(1<<20, "noeviction")
 		tryAcquire(t, nodes.NewLocker(t), "x")
@@ -431,6 +451,8 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction_OnRedis(t *testing.T)
 	require.NoError(t, b.Do(t.Context(), "warm", nothing))
 	admin, ballast := servers[0].admin, strings.Repeat("x", 10_000)
 	first := acquire(t, a, "x", redlock.WithoutRenewal())
+
+	// The server evicts the key of a lease that is still valid.
 	flood := admin.Pipeline() // in one round trip, so that the key is evicted long before it expires
 	for i := range 600 {
 		flood.Set(t.Context(), fmt.Sprint("ballast", i), ballast, time.Hour)
@@ -439,6 +461,7 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction_OnRedis(t *testing.T)
 	require.Zero(t, admin.Exists(t.Context(), "lock:x").Val())
 	require.NoError(t, first.Err())
 	require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined)
+
 	require.NoError(t, admin.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
 	lease, err := b.Acquire(t.Context(), "x", redlock.WithWait(20*time.Second))
 	require.NoError(t, err, "locking goes on")
@@ -452,8 +475,10 @@ func TestTryAcquire_BlamesNoEvictionForAnOldSeal(t *testing.T) {
 		require.NoError(t, w.locker(redlock.WithListVersion(1)).Reconfigure(t.Context(), w.list()))
 		l := w.locker(redlock.WithListVersion(1))
 		require.NoError(t, l.Do(t.Context(), "x", nothing))
+
 		w.mems[2].Put(seal, old, 0) // of the list before
 		w.mems[0].Kill()
+
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.NotContains(t, err.Error(), "evicted keys")

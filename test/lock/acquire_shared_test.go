@@ -21,24 +21,30 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		a, b := w.connected(), w.locker()
 		ctx := t.Context()
+
 		var readers []*redlock.Lease
 		for _, l := range []*redlock.Locker{a, b, a, b} {
 			lease := acquireShared(t, l, "x", redlock.WithWait(0), redlock.WithLabel("not shown"))
 			readers = append(readers, lease)
 		}
+
 		time.Sleep(time.Minute) // six TTLs: they are renewed
 		for _, lease := range readers {
 			require.NoError(t, lease.Err())
 			require.Zero(t, lease.Fence())
 			require.Equal(t, []string{"x"}, lease.Names())
 		}
+
 		require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld)
 		require.ErrorIs(t, errOf(b.AcquireAll(ctx, []string{"w", "x"}, redlock.WithWait(0))), redlock.ErrHeld)
+		// Each reader keeps writers out, down to the last one.
 		for i, lease := range readers {
 			require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld, "%d are left", len(readers)-i)
 			require.NoError(t, lease.Release(ctx))
 			require.ErrorIs(t, lease.Release(ctx), redlock.ErrReleased)
 		}
+
+		// A writer keeps readers out until it releases.
 		writer := tryAcquire(t, b, "x")
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(0))), redlock.ErrHeld)
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(time.Second))), redlock.ErrHeld)
@@ -46,6 +52,7 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
 		reader, err := a.AcquireShared(ctx, "x")
 		require.NoError(t, err, "it waits")
 		require.NoError(t, reader.Release(ctx))
+
 		synctest.Wait()
 		for _, n := range w.mems {
 			tokens, _ := n.Readers("lock:x")
@@ -60,6 +67,7 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis(t *testing.T) {
 	t.Parallel()
 	servers := startServers(t, 3)
 	all := servers.processes(t, 4, patient)
+	const writer = 1000 // what a writer adds to inside; a reader adds 1
 	var inside, writes, reads atomic.Int64
 	var wg sync.WaitGroup
 	for i, l := range all {
@@ -68,30 +76,33 @@ func TestAcquireShared_AdmitsManyReadersOrOneWriter_OnRedis(t *testing.T) {
 				if i == 0 && turn == 20 {
 					servers[2].Kill()
 				}
+
 				acquire, mine := l.AcquireShared, int64(1)
 				if (turn+i)%4 == 0 {
-					acquire, mine = l.Acquire, 1000
+					acquire, mine = l.Acquire, writer
 				}
 				lease, err := acquire(t.Context(), "x")
 				if err != nil {
 					t.Error(err)
 					return
 				}
+
 				switch now := inside.Add(mine); {
-				case now == 1000:
+				case now == writer:
 					writes.Add(1)
-				case now < 1000:
+				case now < writer:
 					reads.Add(1)
 				default:
-					t.Errorf("%d writers and %d readers at once", now/1000, now%1000)
+					t.Errorf("%d writers and %d readers at once", now/writer, now%writer)
 				}
 				inside.Add(-mine)
 				assert.NoError(t, lease.Release(t.Context()))
 			}
 		})
 	}
+
 	wg.Wait()
-	require.EqualValues(t, 40, writes.Load())
+	require.EqualValues(t, 40, writes.Load(), "a quarter of the 160 turns")
 	require.EqualValues(t, 120, reads.Load())
 }
 
@@ -99,6 +110,7 @@ func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		a, b := w.connected(), w.locker()
 		ctx := t.Context()
+
 		require.NoError(t, a.DoShared(ctx, "x", func(ctx context.Context) error {
 			lease, ok := redlock.FromContext(ctx)
 			require.True(t, ok)
@@ -106,6 +118,7 @@ func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
 			require.NoError(t, b.DoShared(t.Context(), "x", nothing))
 			return lease.Err()
 		}))
+
 		err := a.DoShared(ctx, "x", func(ctx context.Context) error {
 			lease, _ := redlock.FromContext(ctx)
 			require.NoError(t, b.Break(t.Context(), "x", lease.Token()))
@@ -113,6 +126,7 @@ func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
 			return nil
 		})
 		require.ErrorIs(t, err, redlock.ErrLost)
+
 		require.NoError(t, errOf(b.TryAcquire(ctx, "x")))
 		require.ErrorIs(t, a.DoShared(ctx, "x", nothing, redlock.WithWait(0)), redlock.ErrHeld)
 	})
@@ -122,14 +136,17 @@ func TestAcquireShared_RefusesFencingFairnessAndUpgrades(t *testing.T) {
 	inWorld(t, setup{opts: []redlock.Option{redlock.WithFencing(), redlock.WithReentry()}}, func(t *testing.T, w *world) {
 		a := w.connected()
 		ctx := t.Context()
+
 		for want, opt := range map[string]redlock.LockOption{"leave WithFencing out": redlock.WithFencing(), "leave WithFair out": redlock.WithFair()} {
 			requireError(t, errOf(a.AcquireShared(ctx, "x", opt)), redlock.ErrConfig, want)
 		}
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "")), redlock.ErrConfig)
+
 		reader, err := a.AcquireShared(ctx, "x")
 		require.NoError(t, err, "a Locker's own fencing does not concern it")
 		require.ErrorContains(t, errOf(a.Acquire(reader.Context(), "x", redlock.WithReentry())), "release that lease first")
 		require.NoError(t, reader.Release(ctx))
+
 		require.NoError(t, a.Close())
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x")), redlock.ErrClosed)
 	})
@@ -142,11 +159,14 @@ func TestAcquireShared_StarvesNoWriter(t *testing.T) {
 		stop := locktest.StartReaders(t, a)
 		defer stop()
 		time.Sleep(time.Second)
+
+		// A writer gets in although readers keep coming.
 		for range 5 {
 			began := time.Now()
 			writer := acquire(t, b, "x")
 			require.Less(t, time.Since(began), waiters.PollEvery+time.Second)
 			require.NoError(t, writer.Release(t.Context()))
+
 			synctest.Wait()
 			for _, n := range w.mems {
 				require.NotContains(t, n.Keys(), "redlock:c:lock:x", "it took its word back")
@@ -155,6 +175,8 @@ func TestAcquireShared_StarvesNoWriter(t *testing.T) {
 			tokens, _ := w.mems[0].Readers("lock:x")
 			require.NotEmpty(t, tokens, "the readers are back")
 		}
+
+		// A writer that has given up keeps no reader out.
 		stop()
 		long := acquireShared(t, a, "x")
 		require.ErrorIs(t, errOf(b.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))), redlock.ErrHeld)
@@ -173,6 +195,7 @@ func TestAcquireShared_YieldsToTheQueue(t *testing.T) {
 		ctx := t.Context()
 		reader := acquireShared(t, a, "x")
 		synctest.Wait() // it stands on the third node, too
+
 		require.ErrorIs(t, errOf(b.Acquire(ctx, "x", redlock.WithFair(), redlock.WithWait(3*time.Second))), redlock.ErrHeld)
 		synctest.Wait()
 		require.NoError(t, reader.Err())
@@ -181,9 +204,11 @@ func TestAcquireShared_YieldsToTheQueue(t *testing.T) {
 			tokens, _ := n.Readers("lock:x")
 			require.Equal(t, []string{reader.Token()}, tokens)
 		}
+
 		got := wants(t, b, redlock.WithFair())
 		time.Sleep(time.Second)
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "x", redlock.WithWait(0))), redlock.ErrHeld, "somebody queues")
+
 		require.NoError(t, reader.Release(ctx))
 		freed := time.Now()
 		writer := <-got
@@ -199,10 +224,12 @@ func TestAcquireShared_YieldsToADistantWriter(t *testing.T) {
 		reader := acquireShared(t, a, "x")
 		got := wants(t, b)
 		time.Sleep(6 * roundTrip)
+
 		for range 100 {
 			require.ErrorIs(t, errOf(a.AcquireShared(t.Context(), "x", redlock.WithWait(0))), redlock.ErrHeld)
 			time.Sleep(roundTrip / 5)
 		}
+
 		require.NoError(t, reader.Release(t.Context()))
 		require.NotNil(t, <-got)
 	})
@@ -212,10 +239,13 @@ func TestAcquireShared_ExpiresAndIsSparedByAWritersRelease(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		a, b := w.connected(), w.locker()
 		ctx := t.Context()
+
 		acquireShared(t, a, "x", redlock.WithoutRenewal())
 		began := time.Now()
 		writer := acquire(t, b, "x", redlock.WithoutRenewal())
 		require.InDelta(t, 10, time.Since(began).Seconds(), 1.2, "the TTL, and a poll")
+
+		// A reader takes the place of the writer's key, and the writer releases too late.
 		synctest.Wait()
 		w.mems.Delete("lock:x")
 		reader := acquireShared(t, a, "x")
@@ -235,6 +265,7 @@ func TestAcquireShared_KeepsNoWriterOutOnceItsReadersAreGone(t *testing.T) {
 			long, dies := acquireShared(t, w.connected(), hot, redlock.WithTTL(time.Hour)), w.locker()
 			acquireShared(t, dies, hot)
 			require.NoError(t, dies.Close())
+
 			released := w.release(long)
 			w.start(0, w.locker(), k, 0)
 			require.Less(t, w.lastGrant().Sub(released), time.Second+2*waiters.PollEvery)
@@ -252,6 +283,7 @@ func TestAcquireShared_IsWokenWithAllReaders(t *testing.T) {
 		w.settle()
 		w.join(1, w.process(), plainKind)
 		w.join(2, w.process(), readerKind)
+
 		freed := w.release(held)
 		require.Equal(t, append(make([]int, readers), 1, 2), w.order())
 		w.within(4, w.grants[readers-1].at.Sub(freed), "until the last reader")
@@ -269,6 +301,7 @@ func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
 		w.callers.Go(func() { _ = w.use(ctx, 1, all[1], plainKind, 0) })
 		w.settle()
 		w.join(2, all[2], readerKind)
+
 		freed := w.release(held)
 		giveUp()
 		require.Equal(t, []int{0, 2}, w.order())
@@ -296,9 +329,11 @@ func TestAcquireShared_TakesTurnsWithWriters(t *testing.T) {
 					w.keepBusy(i%3, crowd[i%3], c.crowd, hold)
 					time.Sleep(hold / 7)
 				}
+
 				began := time.Now()
 				w.keepBusy(3, single, c.single, hold)
 				time.Sleep(50 * (hold + 2*w.roundTrip))
+
 				for who := range 4 {
 					require.Less(t, w.longestWait(who, began), 6*(hold+4*w.roundTrip), "process %d", who)
 				}

@@ -34,15 +34,18 @@ func TestAcquire_GivesALeaseToExtendAndRelease_OnRedis(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		servers := startServers(t, n)
 		l := servers.connected(t)
+
 		lease := acquire(t, l, "x", redlock.WithLabel("me"))
 		s := statusOf(t, l, "x")
 		require.True(t, s.Held)
 		require.Equal(t, lease.Token(), s.Token)
 		require.Equal(t, "me", s.Label)
 		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrReleased)
+
 		for _, r := range l.Check(t.Context()) {
 			require.True(t, r.OK, "%+v", r)
 		}
@@ -65,11 +68,13 @@ func TestP01_TryAcquire_FailsWithErrHeldOrErrNoQuorumButNotBoth(t *testing.T) {
 			lockers := []*redlock.Locker{w.connected(), w.locker()}
 			w.mems[:c.taken].Put("lock:x", "another", time.Minute)
 			w.mems[3-c.dead:].Kill()
+
 			for _, l := range lockers {
 				lease, err := l.TryAcquire(t.Context(), "x")
 				require.Nil(t, lease)
 				requireError(t, err, c.want, "2 of 3 needed")
 				require.NotErrorIs(t, err, c.not)
+
 				q := requireAs[*redlock.QuorumError](t, err)
 				require.Equal(t, []int{3, 2, 3}, []int{q.N, q.Need, q.Granted + q.Held + q.Failed + q.Pending})
 				require.LessOrEqual(t, q.Failed, c.dead)
@@ -79,7 +84,9 @@ func TestP01_TryAcquire_FailsWithErrHeldOrErrNoQuorumButNotBoth(t *testing.T) {
 					require.Contains(t, requireAs[*redlock.NodeError](t, err).Node, "mem")
 					require.ErrorContains(t, err, "connection refused")
 				}
-				if time.Sleep(time.Second); c.taken == 0 {
+
+				time.Sleep(time.Second)
+				if c.taken == 0 {
 					w.gone("lock:x")
 				}
 			}
@@ -103,11 +110,13 @@ func TestTryAcquire_FailsWithErrHeldAndLeavesTheHolderAlone(t *testing.T) {
 		a, b := w.locker(), w.locker()
 		lease := acquire(t, b, "x")
 		synctest.Wait()
+
 		none, err := a.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.Nil(t, none)
 		err = a.Do(t.Context(), "x", func(context.Context) error { panic("it ran") }, redlock.WithWait(0))
 		require.ErrorIs(t, err, redlock.ErrHeld)
+
 		time.Sleep(time.Minute)
 		w.holds("lock:x", lease.Token(), 0, 1, 2)
 		require.NoError(t, lease.Err())
@@ -122,11 +131,13 @@ func TestTryAcquire_UndoesItsPartOfASplitVote(t *testing.T) {
 		a := w.spy()
 		w.mems[1].Put("lock:x", "B", 30*time.Second)
 		a.fault(2, fault{only: []backend.Op{backend.Acquire}, late: redlock.Forever})
+
 		var err error
 		// One node timeout for the silent node, and two for B, which may be a simultaneous caller that is about to give way.
 		require.LessOrEqual(t, took(func() { _, err = a.TryAcquire(t.Context(), "x") }), 800*time.Millisecond)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.NotZero(t, a.count(backend.Acquire))
+
 		time.Sleep(300 * time.Millisecond)
 		w.holds("lock:x", "", 0, 2)
 		w.holds("lock:x", "B", 1)
@@ -140,6 +151,7 @@ func TestTryAcquire_FailsWithErrHeldBehindDeadRivals(t *testing.T) {
 		for i, n := range w.mems[:2] {
 			n.Put("lock:x", fmt.Sprint("00000000-0000-0000-0000-00000000000", i), locktest.DefaultTTL)
 		}
+
 		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 		require.Less(t, time.Since(start), time.Second)
 		synctest.Wait()
@@ -152,7 +164,8 @@ func TestTryAcquire_UndoesItsLabel_OnRedis(t *testing.T) {
 	servers, l := onServers(t)
 	servers[:1].do(t, "set", "lock:x", "another")
 	servers[1].Kill() // so the verdict needs the last node's vote
-	require.Error(t, errOf(l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"))))
+
+	require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"))), redlock.ErrHeld)
 	servers[2:].await(t, "lock:x", false)
 	servers[2:].await(t, backend.LabelKey("lock:x"), false)
 }
@@ -162,6 +175,7 @@ func TestTryAcquire_FailsWhenTheVotesComeAfterTheTTL(t *testing.T) {
 		l := w.locker(redlock.WithNodeTimeout(2 * time.Second))
 		w.warm(l)
 		w.mems.Delay(150 * time.Millisecond)
+
 		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(100*time.Millisecond))
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.NotErrorIs(t, err, redlock.ErrHeld)
@@ -180,6 +194,7 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 			a.fault(2+i, fault{slow: time.Millisecond})
 			b.fault(i, fault{slow: time.Millisecond})
 		}
+
 		splits := 0
 		for run := range 50 {
 			name := fmt.Sprint("run", run)
@@ -196,11 +211,13 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 				})
 			}
 			w.callers.Wait()
+
 			require.Len(t, won, 1, "exactly one has it: %v", errs)
 			require.LessOrEqual(t, <-won, 2*time.Second)
-			if a.count(backend.Acquire)+b.count(backend.Acquire) > asked+8 {
+			if a.count(backend.Acquire)+b.count(backend.Acquire) > asked+2*len(w.mems) {
 				splits++ // somebody asked again
 			}
+
 			for i, lease := range leases {
 				if lease == nil {
 					require.ErrorIs(t, errs[i], redlock.ErrHeld)
@@ -211,6 +228,7 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			w.gone("lock:" + name)
 		}
+
 		// A connection check comes between once a minute, and a goroutine may be late: both shift the race.
 		require.Greater(t, splits, 25, "most first rounds were split votes")
 	})
@@ -234,6 +252,7 @@ func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
 				all = append(all, l.Locker)
 			}
 			attempts.Store(0)
+
 			ctx, start := expiring(t, wait), time.Now()
 			for i, l := range all {
 				w.callers.Go(func() {
@@ -242,6 +261,7 @@ func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
 					}
 				})
 			}
+
 			require.NotEmpty(t, w.order(), "nobody had it after %v", wait)
 			if wait == time.Minute {
 				require.Len(t, w.order(), processes)
@@ -260,12 +280,14 @@ func TestAcquire_SendsNothingUnderACancelledContext(t *testing.T) {
 			before := c.count(backend.Acquire)
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
+
 			for _, try := range []func(context.Context, string, ...redlock.LockOption) (*redlock.Lease, error){c.Acquire, c.TryAcquire} {
 				lease, err := try(ctx, "x")
 				require.ErrorIs(t, err, context.Canceled)
 				require.Nil(t, lease)
 			}
 			require.ErrorIs(t, c.Do(ctx, "x", func(context.Context) error { panic("it ran") }), context.Canceled)
+
 			require.Equal(t, before, c.count(backend.Acquire))
 			w.gone("lock:x")
 		})
@@ -276,6 +298,7 @@ func TestTryAcquire_GivesALeaseOrLeavesNothingWhenCancelled(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		c := w.locker()
 		require.NoError(t, acquire(t, c, "warm").Release(t.Context()))
+
 		var got, cut int
 		for i := range 200 {
 			w.mems.Delay(time.Duration(i%21) * 100 * time.Microsecond)
@@ -292,10 +315,12 @@ func TestTryAcquire_GivesALeaseOrLeavesNothingWhenCancelled(t *testing.T) {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.Nil(t, lease)
 			}
+
 			cancel()
 			time.Sleep(300 * time.Millisecond)
 			w.gone("lock:x")
 		}
+
 		require.Greater(t, got, 50)
 		require.Greater(t, cut, 50)
 	})
@@ -310,6 +335,7 @@ func TestTryAcquire_EndsWithItsContextOnOneNode(t *testing.T) {
 			require.NoError(t, l.Do(t.Context(), "x", nothing))
 			synctest.Wait()
 			w.mems.Delay(slow)
+
 			ctx, start := expiring(t, bound), time.Now()
 			if name == "cancelled" {
 				ctx = cancelling(t, bound, nil)
@@ -318,6 +344,7 @@ func TestTryAcquire_EndsWithItsContextOnOneNode(t *testing.T) {
 			require.Nil(t, lease)
 			require.ErrorIs(t, err, ctx.Err())
 			require.LessOrEqual(t, time.Since(start), most)
+
 			time.Sleep(time.Second)
 			w.gone("lock:x")
 		})
@@ -330,9 +357,11 @@ func TestAcquire_HoldsOnceAfterAnAttemptOfUnknownOutcome(t *testing.T) {
 			inCase(t, fmt.Sprint(nodes, " ", o.name), setup{}, func(t *testing.T, w *world) {
 				a := w.locker(redlock.WithReentry()) // node timeout 250 ms
 				w.warm(a)
+
 				o.begin(w.mems[:nodes])
 				time.AfterFunc(400*time.Millisecond, func() { o.end(w.mems[:nodes]) })
 				require.NoError(t, acquire(t, a, "x").Release(t.Context()))
+
 				time.Sleep(2 * time.Second) // the last dial of a node that was silent
 				w.gone("lock:x")
 				require.NoError(t, acquire(t, w.locker(), "x", redlock.WithWait(0)).Release(t.Context()))
@@ -346,11 +375,13 @@ func TestAcquire_AsksAllNodesAtOnce(t *testing.T) {
 		a := w.locker()
 		w.mems.Delay(20 * time.Millisecond)
 		require.NoError(t, acquire(t, a, "warm").Release(t.Context()))
+
 		for i := range 20 {
 			var lease *redlock.Lease
 			require.LessOrEqual(t, took(func() { lease = acquire(t, a, fmt.Sprint("x", i)) }), 35*time.Millisecond)
 			require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), 35*time.Millisecond)
 		}
+
 		var all *redlock.Lease
 		require.LessOrEqual(t, took(func() { all = acquireAll(t, a, []string{"a", "b", "c", "d"}) }), 35*time.Millisecond, "nor do several names")
 		require.NoError(t, all.Release(t.Context()))
@@ -386,11 +417,14 @@ func TestAcquire_KeepsNoMemoryOfReleasedLocks(t *testing.T) {
 			}
 			time.Sleep(30 * time.Second) // wake-up lists, and what is owed
 		}
-		use(0, 1000) // what is allocated once is
+
+		use(0, 1000) // what is allocated only once must not count
 		before := heapInUse()
+
 		names := namesToUse(t, 10_000)
 		use(1000, 1000+names)
 		after := heapInUse()
+
 		t.Logf("%d KiB before, %d KiB after %d names", before>>10, after>>10, names)
 		require.Less(t, after, before+512<<10, "52 bytes a name would be more")
 	})
@@ -424,13 +458,17 @@ func TestAcquire_LeavesOnlyExpiringKeysWhenKilled_OnRedis(t *testing.T) {
 		cycleForEver(t, overAddrs(t, addrs, opts...))
 		return
 	}
+
 	servers := startServers(t, 3)
 	servers.connected(t, opts...)
+
 	cycles, left := 0, 0
 	for kills := 0; cycles < 1000 || kills < 12; kills++ {
 		c := startChild(t, servers.addrs())
 		_, ok := c.next("cycle")
 		require.True(t, ok, "the child got nowhere")
+
+		// The child is killed at a random moment of its work.
 		at := time.NewTimer(time.Duration(20+rand.IntN(100)) * time.Millisecond)
 		killed := make(chan struct{})
 		go func() {
@@ -444,10 +482,12 @@ func TestAcquire_LeavesOnlyExpiringKeysWhenKilled_OnRedis(t *testing.T) {
 		}
 		<-killed
 		_ = c.Wait()
+
 		for _, s := range servers {
 			left += mortal(t, s)
 		}
 	}
+
 	require.NotZero(t, left, "no child died with a lock: nothing was tested")
 	t.Logf("%d cycles, %d keys of the dead were found", cycles, left)
 }
@@ -465,10 +505,12 @@ func TestToken_DiffersAcrossProcesses(t *testing.T) {
 		}
 		return
 	}
+
 	children := make([]*child, processes)
 	for i := range children {
 		children[i] = startChild(t, nil)
 	}
+
 	var mu sync.Mutex
 	seen := make(map[string]bool)
 	var wg sync.WaitGroup
@@ -482,6 +524,7 @@ func TestToken_DiffersAcrossProcesses(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	require.Len(t, seen, processes*each, "all differ")
 	for token := range seen {
 		raw, err := hex.DecodeString(strings.ReplaceAll(token, "-", ""))
@@ -502,6 +545,7 @@ func TestAcquire_WorksWhereFIPSIsEnforced(t *testing.T) {
 		require.NoError(t, acquire(t, l, "x").Release(t.Context()))
 		return
 	}
+
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAcquire_WorksWhereFIPSIsEnforced$")
 	child.Env = append(os.Environ(), mode, "REDLOCK_FIPS_CHILD=1")
 	out, err := child.CombinedOutput()

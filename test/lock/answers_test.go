@@ -347,7 +347,7 @@ func TestAnswers_AreTrueWhateverIsLost(t *testing.T) {
 }
 
 // The nodes that are down fail an extend at once, and the first refusal then decides its round, before a quorum has answered.
-func TestAnswers_ExtendWaitsForNoQuorumThatVotes(t *testing.T) {
+func TestAnswers_ExtendDoesNotWaitIfAQuorumVotes(t *testing.T) {
 	twoDown := cast{nodes: 5, down: 2, waits: true, mode: byDefault}
 	for _, m := range mishaps {
 		playCall(t, answerCall{play: playExtendBesideKey}, twoDown, m, 0)

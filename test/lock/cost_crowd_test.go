@@ -41,6 +41,7 @@ func costOfACrowd(t *testing.T, callers int, kindOf func(who int) kind) (waiting
 		held := w.hold(hot, redlock.WithoutRenewal())
 		w.settle()
 		w.sentBy(l)
+
 		for who := range callers {
 			w.start(who, l, kindOf(who), 0)
 		}
@@ -48,6 +49,7 @@ func costOfACrowd(t *testing.T, callers int, kindOf func(who int) kind) (waiting
 		joining := len(w.sentBy(l))
 		time.Sleep(4 * time.Second)
 		waiting = len(w.sentBy(l))
+
 		w.release(held)
 		require.Len(t, w.order(), callers)
 		require.Positive(t, waiting, "the polls are counted")

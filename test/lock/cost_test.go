@@ -46,6 +46,7 @@ func costOfGrants(t *testing.T, processes int, opts ...redlock.LockOption) (cost
 			released time.Time
 			granted  int
 		)
+
 		locked := func(f func()) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -61,13 +62,15 @@ func costOfGrants(t *testing.T, processes int, opts ...redlock.LockOption) (cost
 			}
 			delete(waiting, i)
 			cost.gap += costTrips(time.Since(released)) / grants
-			if granted++; granted == grants {
+			granted++
+			if granted == grants {
 				calls, polls := float64(m.calls.Load()), float64(m.polls.Load())
 				cost.calls, cost.polls = (calls-polls)/grants, polls/grants
 				cost.pollRate = polls / time.Since(start).Seconds() / float64(processes*len(w.mems))
 				cancel()
 			}
 		}
+
 		for i := range processes {
 			wg.Go(func() {
 				l := m.locker(w)
@@ -84,10 +87,13 @@ func costOfGrants(t *testing.T, processes int, opts ...redlock.LockOption) (cost
 				}
 			})
 		}
+
+		// The measurement begins when all processes stand in the queue.
 		time.Sleep(arrival + 15*costTrip)
 		m.calls.Store(0)
 		m.polls.Store(0)
 		locked(func() { start, released = time.Now(), time.Now() })
+
 		require.NoError(t, first.Release(t.Context()))
 		wg.Wait()
 		require.Equal(t, grants, granted)
@@ -155,6 +161,7 @@ func (m *costMeter) locker(w *world) *redlock.Locker {
 					m.polls.Add(1)
 				}
 			}
+
 			time.Sleep(costOneWay())
 			err := b.send()
 			if m.weighs {
@@ -170,6 +177,7 @@ func (m *costMeter) locker(w *world) *redlock.Locker {
 			return costSubscription{s}, err
 		},
 	})
+
 	locktest.StopListWatch(l)
 	assert.NoError(w.t, l.Do(w.ctx, fmt.Sprintf("connect %p", l), nothing))
 	return l
@@ -183,6 +191,7 @@ func TestCost_OfAFullSemaphoreIsOneRound(t *testing.T) {
 		s := redlock.NewSemaphore(m.locker(w), "s", permits)
 		time.Sleep(2 * costTrip)
 		m.calls.Store(0)
+
 		require.ErrorIs(t, errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
 		require.LessOrEqual(t, m.calls.Load(), int64(2*len(w.mems)), "calls for a refusal")
 
@@ -202,6 +211,7 @@ func TestCost_OfAFullSemaphoreIsOneRound(t *testing.T) {
 			winning += time.Since(start)
 			time.Sleep(2 * costTrip)
 		}
+
 		t.Logf("refused in %.2f round trips, won in %.2f", costTrips(refusing/wins), costTrips(winning/wins))
 		require.LessOrEqual(t, costTrips(refusing/wins), 1.2)
 		require.LessOrEqual(t, costTrips(winning/wins), 3.2)
@@ -216,6 +226,7 @@ func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 				lease := acquireShared(t, reading, "x")
 				defer runtime.KeepAlive(lease)
 			}
+
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			writer := waitFor(ctx, writing, "x")
@@ -223,9 +234,11 @@ func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 			late := m.locker(w)
 			time.Sleep(time.Second)
 			m.bytes.Store(0)
+
 			require.ErrorIs(t, errOf(late.AcquireShared(t.Context(), "x", redlock.WithWait(0))), redlock.ErrHeld)
 			time.Sleep(2 * costTrip)
 			bytes = float64(m.bytes.Load())
+
 			cancel()
 			require.ErrorIs(t, <-writer, context.Canceled)
 		})
@@ -244,12 +257,14 @@ func TestCost_OfWaitersInOneProcessIsThatOfOne(t *testing.T) {
 			w.fill(w.locker(), 100)
 			var m costMeter
 			l := m.locker(w)
+
 			for range 100 {
 				w.callers.Go(func() {
 					time.Sleep(rand.N(time.Second))
 					assert.ErrorIs(t, errOf(k.acquire(w.ctx, l)), context.Canceled)
 				})
 			}
+
 			time.Sleep(2 * time.Second)
 			m.calls.Store(0)
 			time.Sleep(window)
@@ -269,11 +284,13 @@ func TestCost_OfFiveHundredWaitersIsAFewPolls(t *testing.T) {
 				w.start(0, l, named("x"), 0)
 			}
 		}
+
 		time.Sleep(5 * time.Second)
 		before := w.mems[0].Commands()
 		time.Sleep(30 * time.Second)
 		// Each process may send five commands about once a second for all its waiters. The rest is the holder's.
 		require.Less(t, float64(w.mems[0].Commands()-before)/30, 5*5/0.9+5, "commands a second and node")
+
 		released := w.release(lease)
 		require.LessOrEqual(t, p50(t, "from grant to grant", w.gaps()), 20*time.Millisecond)
 		require.LessOrEqual(t, w.grants[0].at.Sub(released), 20*time.Millisecond)

@@ -37,12 +37,15 @@ func TestP05_Do_ReleasesHoweverItsFunctionEnds(t *testing.T) {
 			require.NotErrorIs(t, err, redlock.ErrLost)
 			w.gone("lock:x")
 		}
+
+		// A panic and a Goexit release the lock too.
 		require.PanicsWithValue(t, "boom", func() { _ = l.Do(t.Context(), "x", func(context.Context) error { panic("boom") }) })
 		w.gone("lock:x")
 		w.callers.Go(func() { _ = l.Do(t.Context(), "x", func(context.Context) error { runtime.Goexit(); return nil }) })
 		w.callers.Wait()
 		w.gone("lock:x")
 		require.NoError(t, acquire(t, l, "x").Release(t.Context()))
+
 		_, ok := redlock.FromContext(t.Context())
 		require.False(t, ok, "outside Do")
 	})
@@ -65,6 +68,7 @@ func TestP05_Do_FailsWithErrLostAfterALoss(t *testing.T) {
 				}
 				return c.result
 			})
+
 			require.ErrorIs(t, err, redlock.ErrLost)
 			require.ErrorIs(t, err, cmp.Or(c.result, redlock.ErrLost))
 		})
@@ -74,7 +78,7 @@ func TestP05_Do_FailsWithErrLostAfterALoss(t *testing.T) {
 // Do releases strictly after the function has returned, so what is committed in
 // it is committed under the lock.
 func TestDo_HoldsTheLockUntilItsFunctionReturns(t *testing.T) {
-	inWorld(t, setup{}, func(t *testing.T, w *world) {
+	inCase(t, "the lock is held at the commit", setup{}, func(t *testing.T, w *world) {
 		a := w.spy()
 		require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error {
 			time.Sleep(time.Minute) // a long transaction, with its commit
@@ -86,7 +90,9 @@ func TestDo_HoldsTheLockUntilItsFunctionReturns(t *testing.T) {
 			return nil
 		}))
 		w.gone("lock:x")
+	})
 
+	inCase(t, "no update is lost", setup{}, func(t *testing.T, w *world) {
 		var balance, lost atomic.Int64 // read, think, write: fifty times by five processes
 		for range 5 {
 			c := w.spy()
@@ -104,6 +110,7 @@ func TestDo_HoldsTheLockUntilItsFunctionReturns(t *testing.T) {
 			}
 		}
 		w.callers.Wait()
+
 		require.EqualValues(t, 50, balance.Load())
 		require.Zero(t, lost.Load(), "no lost update")
 	})
@@ -130,6 +137,7 @@ func TestDo_StopsADeposedLeaderWithinOneRenewal(t *testing.T) {
 						leads[id] = began
 						terms[id]++
 						mu.Unlock()
+
 						<-ctx.Done()
 						mu.Lock()
 						delete(leads, id)
@@ -142,13 +150,16 @@ func TestDo_StopsADeposedLeaderWithinOneRenewal(t *testing.T) {
 				}
 			})
 		}
+
 		for range 30 {
 			time.Sleep(2 * time.Second)
 			w.mems[0].Delete("lock:leader")
 		}
 		cancel()
 		w.callers.Wait()
+
 		require.LessOrEqual(t, overlap, ttl/3+100*time.Millisecond, "one renewal interval")
+
 		total, again := 0, 0
 		for _, n := range terms {
 			total, again = total+n, max(again, n)
@@ -174,6 +185,8 @@ func TestDo_RunsNothingWithoutAQuorum(t *testing.T) {
 		"strict": {redlock.WithMinHold(0)}, "best effort": {redlock.WithBestEffort()},
 	} {
 		inCase(t, name, setup{opts: opts}, func(t *testing.T, w *world) {
+			const processes, each = 4, 5
+			const callers = processes * each
 			var ran, inside atomic.Int32
 			work := func(ctx context.Context) error {
 				ran.Add(1)
@@ -187,16 +200,18 @@ func TestDo_RunsNothingWithoutAQuorum(t *testing.T) {
 				inside.Add(-1)
 				return nil
 			}
+
 			run := func() (broken int) {
-				results := make(chan error, 20)
-				for range 4 {
+				results := make(chan error, callers)
+				for range processes {
 					c := w.locker()
-					for range 5 {
+					for range each {
 						w.callers.Go(func() { results <- c.Do(t.Context(), "x", work, redlock.WithWait(3*time.Second)) })
 					}
 				}
 				w.callers.Wait()
-				for range 20 {
+
+				for range callers {
 					if err := <-results; err != nil {
 						require.True(t, errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld), "%v", err)
 						broken++
@@ -204,13 +219,16 @@ func TestDo_RunsNothingWithoutAQuorum(t *testing.T) {
 				}
 				return broken
 			}
+
 			w.mems[:2].LoseReplies(true)
-			require.Equal(t, 20, run())
+			require.Equal(t, callers, run())
 			require.Zero(t, ran.Load(), "without a majority nothing is run")
+
+			// The replies are lost for the first second only, and the callers outwait that.
 			time.AfterFunc(time.Second, func() { w.mems[:2].LoseReplies(false) })
 			w.mems[:2].LoseReplies(true)
 			require.Zero(t, run())
-			require.Equal(t, int32(20), ran.Load())
+			require.Equal(t, int32(callers), ran.Load())
 		})
 	}
 }

@@ -34,6 +34,7 @@ func TestFence_RisesAcrossNodeFailures(t *testing.T) {
 	inWorld(t, setup{nodes: 5, opts: opts}, func(t *testing.T, w *world) {
 		rnd := rand.New(rand.NewPCG(1, 1))
 		w.mems.Delay(time.Millisecond)
+
 		var mu sync.Mutex
 		var fences []redlock.Fence // in the order of the grants: who appends holds the name
 		done := make(chan struct{})
@@ -58,16 +59,19 @@ func TestFence_RisesAcrossNodeFailures(t *testing.T) {
 				}
 			})
 		}
+
 		go func() { w.callers.Wait(); close(done) }()
 		trouble(w, rnd, done)
 		require.GreaterOrEqual(t, len(fences), grants)
 		for i, f := range fences[1:] {
 			require.Greater(t, f, fences[i], "grant %d", i+1)
 		}
+
 		last := fences[len(fences)-1]
 		w.mems.Forget() // and now all of them at once
 		lease := acquire(t, w.locker(), "x")
 		require.Greater(t, lease.Fence(), last)
+
 		f := lease.Fence()
 		require.NoError(t, lease.Extend(t.Context(), time.Second))
 		time.Sleep(5 * time.Second)
@@ -85,6 +89,7 @@ func TestFence_RisesAcrossRestarts_OnRedis(t *testing.T) {
 	opts := withTTLs(time.Second, redlock.WithFencing())
 	a, b := servers.connected(t, opts...), servers.locker(t, opts...)
 	last, grants := redlock.Fence(0), 0
+
 	for _, s := range servers[:2] {
 		require.NoError(t, s.Restart(t.Context(), true))
 		for began := time.Now(); time.Since(began) < seal.Quarantine(time.Second)+500*time.Millisecond; {
@@ -96,6 +101,7 @@ func TestFence_RisesAcrossRestarts_OnRedis(t *testing.T) {
 			}
 		}
 	}
+
 	t.Log(grants, "grants")
 	require.Greater(t, grants, 20)
 }
@@ -173,9 +179,11 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 		writeFences(t, overAddrs(t, addrs, opts...))
 		return
 	}
+
 	servers, proxies, addrs := proxied(t, 5)
 	require.NoError(t, overAddrs(t, addrs, opts...).Init(t.Context()))
 	path := filepath.Join(t.TempDir(), "fences")
+
 	var granted atomic.Int64
 	for range processes {
 		c := startChild(t, addrs)
@@ -186,6 +194,7 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 			}
 		}()
 	}
+
 	faults := 0
 	for before := int64(-1); granted.Load() < grants || faults < 6; faults++ {
 		if faults%12 == 0 { // how fast it goes is up to the machine, but it does not stand still
@@ -194,6 +203,7 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 		}
 		oneFault(t, faults%3, rand.IntN(len(servers)), servers, proxies)
 	}
+
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
 	last, count, void := uint64(0), 0, strings.Count(string(text), "void")
@@ -220,6 +230,7 @@ func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
 		for i := range 1000 {
 			require.NoError(t, acquire(t, a, "once"+time.Duration(i).String()).Release(t.Context()))
 		}
+
 		synctest.Wait()
 		for _, n := range w.mems {
 			require.GreaterOrEqual(t, len(n.Keys()), 1001, "a counter per name")
@@ -230,10 +241,13 @@ func TestWithFencing_LeavesOnlyCountersThatExpire(t *testing.T) {
 				}
 			}
 		}
+
+		// The counters expire after an hour.
 		time.Sleep(time.Hour + time.Minute)
 		for _, n := range w.mems {
 			require.Len(t, n.Keys(), 2, "%v: the seal and its origin are all that stays", n.Keys())
 		}
+
 		next := acquire(t, a, "x")
 		require.Greater(t, next.Fence(), last.Fence())
 		require.NoError(t, next.Release(t.Context()))
@@ -283,10 +297,12 @@ func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
 	servers := startServersWith(t, 3, redisproc.Options{Clock: clock})
 	// A silent node is not the matter here, so it has time on a busy machine.
 	l := servers.connected(t, redlock.WithFencing(), redlock.WithNodeTimeout(2*time.Second))
+
 	var before []int64
 	for _, s := range servers {
 		before = append(before, datasetOf(t, s))
 	}
+
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range 16 {
@@ -298,6 +314,7 @@ func TestWithFencing_LeavesOnlyCountersThatExpire_OnRedis(t *testing.T) {
 	}
 	wg.Wait()
 	require.NoError(t, l.Close()) // nothing of it is under way any more
+
 	counters, full := 0, make([]int64, len(servers))
 	for i, s := range servers {
 		counters += countersThatEnd(t, s)

@@ -50,11 +50,13 @@ func TestFence_NeedsWithFencingAndOutlastsExtend(t *testing.T) {
 	inWorld(t, setup{ttl: time.Second}, func(t *testing.T, w *world) {
 		l := w.locker()
 		require.Zero(t, locktest.GrantedFence(t, l))
+
 		lease := acquire(t, l, "x", redlock.WithFencing(), redlock.WithLabel("me"))
 		synctest.Wait()
 		_, ttl, ok := w.mems[0].Get("redlock:f:lock:x")
 		require.True(t, ok)
 		require.Equal(t, time.Hour, ttl)
+
 		was := lease.Fence()
 		require.NoError(t, lease.Extend(t.Context(), time.Second))
 		require.Equal(t, was, lease.Fence(), "extending does not change it")
@@ -67,12 +69,14 @@ func TestFence_NeedsWithFencingAndOutlastsExtend(t *testing.T) {
 func TestFence_IsASQLValue(t *testing.T) {
 	l, nodes := redlocktest.NewLocker(t, 5)
 	require.NotNil(t, nodes.At(4))
+
 	for _, fence := range []redlock.Fence{7, locktest.GrantedFence(t, l, redlock.WithFencing())} {
 		require.NotZero(t, fence)
 		v, err := fence.Value()
 		require.NoError(t, err)
 		require.Equal(t, driver.Value(int64(fence)), v)
 	}
+
 	require.ErrorIs(t, errOf(redlock.Fence(1<<53).Value()), redlock.ErrConfig)
 }
 
@@ -114,6 +118,7 @@ func TestFence_RisesWithEachHandOver(t *testing.T) {
 		for range 30 {
 			require.NoError(t, <-done)
 		}
+
 		last, alike := redlock.Fence(0), 0
 		for range 30 {
 			f := <-got
@@ -130,14 +135,17 @@ func TestFence_RisesWithEachHandOver(t *testing.T) {
 func TestWithFencing_FailsWithErrClockSpread(t *testing.T) {
 	inWorld(t, setup{ttl: time.Second}, func(t *testing.T, w *world) {
 		l := w.fenced(0, time.Minute, -time.Minute)
+
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrClockSpread)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.NotErrorIs(t, err, redlock.ErrHeld)
 		require.ErrorContains(t, err, "its clock is 1m0s behind the median of the nodes, and fencing allows 753ms; set its clock (NTP)")
+
 		synctest.Wait()
 		require.NotContains(t, w.mems[0].Keys(), "lock:x", "the attempt was undone")
 		tryAcquire(t, w.locker(), "plain")
+
 		w.mems[1].SkewClock(0, 1)
 		require.Positive(t, locktest.GrantedFence(t, l))
 	})
@@ -149,8 +157,10 @@ func TestWithFencing_IgnoresOneCounterFarAhead(t *testing.T) {
 		l := w.fenced()
 		w.mems[1].Put("redlock:f:lock:x", "9000000000000000", time.Hour)
 		require.Less(t, locktest.GrantedFence(t, l), redlock.Fence(time.Now().Add(time.Minute).UnixMicro()))
+
 		w.mems[0].Kill()
 		requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrClockSpread, "delete redlock:f:lock:x on that node")
+
 		w.mems[2].Put("redlock:f:lock:x", "no number", time.Hour)
 		require.ErrorContains(t, errOf(l.TryAcquire(t.Context(), "x")), "FENCE the counter redlock:f:lock:x is no number")
 	})
@@ -163,8 +173,10 @@ func TestWithFencing_FreesTheLockWhenTheWriteBackFails(t *testing.T) {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
 		}
 		w.mems[:2].Refuse(backend.Raise, errOOM)
+
 		requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, "the fencing token could not be written to a quorum", "OOM")
 		w.gone("lock:x")
+
 		ctx := expiring(t, 30*time.Millisecond)
 		for _, n := range w.mems {
 			n.Refuse(backend.Raise, nil)
@@ -180,6 +192,7 @@ func TestWithFencing_NamesNodesRetiredBeforeTheWriteBack(t *testing.T) {
 		for i, n := range w.mems {
 			n.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Duration(i+1)*100*time.Millisecond).UnixMicro()), time.Hour)
 		}
+
 		var retiring atomic.Bool
 		var retireErr error
 		operator, retired := w.locker(), make(chan struct{})
@@ -193,10 +206,12 @@ func TestWithFencing_NamesNodesRetiredBeforeTheWriteBack(t *testing.T) {
 			}
 			return b.send()
 		})
+
 		_, err := l.TryAcquire(t.Context(), "x", redlock.WithFencing())
 		require.True(t, retiring.Load(), "no write-back: %v", err)
 		<-retired
 		require.NoError(t, retireErr)
+
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "retired")
@@ -234,9 +249,11 @@ func TestFence_RisesBesideANodeThatMissedTheBlock(t *testing.T) {
 			if ahead {
 				w.mems[2].Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
 			}
+
 			w.mems[3].Refuse(backend.Acquire, errOOM)
 			first := locktest.GrantedFence(t, l)
 			synctest.Wait()
+
 			w.mems[3].Refuse(backend.Acquire, nil)
 			if ahead {
 				w.mems[4].Refuse(backend.Acquire, errOOM)
@@ -244,6 +261,7 @@ func TestFence_RisesBesideANodeThatMissedTheBlock(t *testing.T) {
 				w.mems[:2].Kill()
 				time.Sleep(seal.Quarantine(locktest.DefaultTTL)/2 - 100*time.Millisecond)
 			}
+
 			lease := tryAcquire(t, l, "x")
 			require.Greater(t, lease.Fence(), first)
 			require.NoError(t, lease.Release(t.Context()))
@@ -261,20 +279,26 @@ func TestFence_RisesPastAnOverlappingBlock(t *testing.T) {
 				w.mems[i].Refuse(backend.Acquire, err)
 			}
 		}
+
+		// A failed attempt advances the counter of node 2 alone.
 		w.mems.Put("redlock:f:lock:x", fmt.Sprint(time.Now().Add(500*time.Millisecond).UnixMicro()), time.Hour)
 		away(errOOM, 0, 1)
 		before, _, _ := w.mems[2].Get("redlock:f:lock:x")
 		for now := before; now == before; now, _, _ = w.mems[2].Get("redlock:f:lock:x") {
 			_, err := b.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0)) // takes one number
-			require.Error(t, err)
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			synctest.Wait()
 		}
+
+		// Nodes 0 and 1 grant a block, and five of its tokens are used.
 		away(nil, 0, 1)
 		away(errOOM, 2)
 		var last redlock.Fence
 		for range 5 {
 			last = locktest.GrantedFence(t, a)
 		}
+
+		// The next grant needs the vote of node 2.
 		away(nil, 2)
 		away(errOOM, 0)
 		require.Greater(t, locktest.GrantedFence(t, a), last)
@@ -290,6 +314,8 @@ func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 		warm(b)
 		locktest.GrantedFence(t, a)
 		synctest.Wait()
+
+		// Node 2 misses the second grant, and node 0 loses it by a restore.
 		copied := w.mems[0].Snapshot()
 		w.mems[2].Refuse(backend.Acquire, errOOM)
 		second := locktest.GrantedFence(t, b)
@@ -298,6 +324,8 @@ func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 		w.mems[2].Refuse(backend.Acquire, nil)
 		warm(b)
 		synctest.Wait()
+
+		// Node 1 alone remembers that grant, and dies. The others answer only after the quarantine of node 0.
 		q := seal.Quarantine(time.Minute)
 		time.Sleep(q/2 - time.Second)
 		w.mems[1].Kill()
@@ -328,6 +356,8 @@ func TestWithFencing_KeepsTheLimitOfHandOvers(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				_ = lease.Release(t.Context())
 			}
+
+			// Forty callers of the holder's process wait, and then one of another process.
 			first := acquire(t, a, "x")
 			for range 40 {
 				go run(a, "a")
@@ -335,6 +365,7 @@ func TestWithFencing_KeepsTheLimitOfHandOvers(t *testing.T) {
 			synctest.Wait()
 			go run(b, "b")
 			time.Sleep(20 * time.Millisecond)
+
 			require.NoError(t, first.Release(t.Context()))
 			time.Sleep(time.Second)
 			for in := 0; ; in++ {

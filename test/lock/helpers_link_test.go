@@ -80,7 +80,8 @@ func (w *world) through(carry func(b batch) error, opts ...redlock.Option) *redl
 // cutOff returns a process whose connection breaks with every batch for which cut says so.
 func (w *world) cutOff(cut func(b batch) bool) *redlock.Locker {
 	return w.through(func(b batch) error {
-		if time.Sleep(time.Millisecond); cut(b) {
+		time.Sleep(time.Millisecond)
+		if cut(b) {
 			return errRefused
 		}
 		return b.send()

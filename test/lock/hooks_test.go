@@ -103,7 +103,7 @@ func (h *hookLog) option() redlock.Option {
 }
 
 // Metrics, traces and a service's own hooks are several sets. Neither an empty one nor one that panics silences the others.
-func TestWithHooks_AddsUp(t *testing.T) {
+func TestWithHooks_CallsEverySet(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		logs := make([]hookLog, 5)
 		opts := []redlock.Option{locktest.NoLog, redlock.WithHooks(redlock.Hooks{
@@ -116,6 +116,8 @@ func TestWithHooks_AddsUp(t *testing.T) {
 			opts = append(opts, logs[i].option(), redlock.WithHooks(redlock.Hooks{}))
 		}
 		l := w.connected(opts...)
+
+		// An outage with a lost lease, and then a release, give each hook an event.
 		err := l.Do(t.Context(), "x", func(ctx context.Context) error {
 			w.mems[0].Kill()
 			<-ctx.Done()
@@ -126,6 +128,7 @@ func TestWithHooks_AddsUp(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), "y", nothing))
 		time.Sleep(time.Second)
 		require.NoError(t, l.Close())
+
 		for i := range logs {
 			require.Equal(t, map[string]bool{
 				"AcquireDone with its own context: true": true, "Renewed": true, "Lost": true, "Released": true, "NodeDown": true, "NodeUp": true,
@@ -138,35 +141,40 @@ func TestWithHooks_AddsUp(t *testing.T) {
 // how each call ended.
 func TestWithHooks_ReportsContention(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		const callers, blocked, hold = 64, 5 * time.Second, 100 * time.Millisecond
 		var r recorder
 		c, other := w.locker(r.hooks()), w.locker()
 		theirs := acquire(t, other, "hot")
-		later(t, theirs, 5*time.Second)
-		for range 64 {
+		later(t, theirs, blocked)
+
+		for range callers {
 			w.callers.Go(func() {
 				require.NoError(t, c.Do(t.Context(), "hot", func(context.Context) error {
-					time.Sleep(100 * time.Millisecond)
+					time.Sleep(hold)
 					return nil
 				}))
 			})
 		}
 		w.callers.Wait()
 		synctest.Wait()
+
 		n := r.read()
-		require.Len(t, n.acquired, 64)
-		require.Len(t, n.released, 64)
+		require.Len(t, n.acquired, callers)
+		require.Len(t, n.released, callers)
+
 		attempts, waited := 0, time.Duration(0)
 		for _, e := range n.acquired {
 			require.NoError(t, e.Err)
 			attempts += e.Attempts
 			waited = max(waited, e.Waited)
 		}
-		require.Greater(t, attempts, 64, "the first in line had to try again")
-		require.Less(t, attempts, 64*10, "and the others lined up")
-		require.GreaterOrEqual(t, waited, 5*time.Second+63*100*time.Millisecond)
+		require.Greater(t, attempts, callers, "the first in line had to try again")
+		require.Less(t, attempts, callers*10, "and the others lined up")
+		require.GreaterOrEqual(t, waited, blocked+(callers-1)*hold)
+
 		for _, e := range n.released {
 			require.NoError(t, e.Err)
-			require.GreaterOrEqual(t, e.Held, 100*time.Millisecond)
+			require.GreaterOrEqual(t, e.Held, hold)
 			require.Positive(t, e.Left)
 		}
 	})
@@ -183,6 +191,7 @@ func TestWithHooks_ReportsEveryKindOfAcquireOnce(t *testing.T) {
 			},
 			AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { done = append(done, e) },
 		}))
+
 		ctx := t.Context()
 		for _, verb := range []func() error{
 			func() error { return c.Do(ctx, "do", nothing) },
@@ -193,11 +202,12 @@ func TestWithHooks_ReportsEveryKindOfAcquireOnce(t *testing.T) {
 		} {
 			_ = verb()
 		}
+
 		require.Equal(t, []string{"do", "fair", "all", "shared"}, started)
 		require.Len(t, done, 4)
 		for i, e := range done {
 			require.NoError(t, e.Err)
-			require.Equal(t, 1, min(e.Attempts, 1), "%+v", e)
+			require.Equal(t, 1, e.Attempts, "%+v", e)
 			require.Equal(t, started[i], e.Name)
 			require.Equal(t, i == 3, e.Shared)
 		}
@@ -210,11 +220,13 @@ func TestWithHooks_ReportsFailedRenewalsAndThenOneLoss(t *testing.T) {
 		var r recorder
 		lease := acquire(t, w.locker(r.hooks()), "x", redlock.WithTTL(3*time.Second))
 		time.Sleep(5 * time.Second)
+
 		w.mems[:2].Hang()
 		<-lease.Context().Done()
 		time.Sleep(10 * time.Second)
 		w.mems.Resume()
 		synctest.Wait()
+
 		h := r.read()
 		require.NotEmpty(t, h.failed)
 		for _, e := range h.failed {
@@ -243,9 +255,12 @@ func TestWithHooks_HarmsNoRenewalByAPanicOrAHang(t *testing.T) {
 			}
 			lease := acquire(t, c, "x", redlock.WithTTL(time.Second))
 			synctest.Wait()
+
 			w.mems[:2].Delete("lock:x")
 			<-lease.Context().Done()
 			<-calls
+
+			// The other leases are watched for 15 s, which is longer than the hook blocks.
 			for range 150 {
 				time.Sleep(100 * time.Millisecond)
 				for _, other := range others {
@@ -253,6 +268,7 @@ func TestWithHooks_HarmsNoRenewalByAPanicOrAHang(t *testing.T) {
 					require.Greater(t, time.Until(other.Until()), 600*time.Millisecond, "renewed in time")
 				}
 			}
+
 			for _, other := range others {
 				require.NoError(t, other.Release(t.Context()))
 			}
@@ -301,12 +317,14 @@ func TestWithHooks_ReportsAnOutageDespiteIdleConnections(t *testing.T) {
 				w.callers.Go(func() { assert.NoError(t, c.Do(t.Context(), fmt.Sprint("x", i), nothing)) })
 			}
 			w.callers.Wait()
+
 			end(w.mems[1])
 			for range 100 { // a loop as tight as it gets
 				require.NoError(t, c.Do(t.Context(), "y", nothing))
 			}
 			time.Sleep(5 * time.Second)
 			require.Equal(t, []int32{1, 0}, []int32{downs.Load(), ups.Load()})
+
 			w.mems[1].Resume()
 			w.mems[1].Start()
 			time.Sleep(5 * time.Second)
@@ -343,6 +361,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 					NodeDown: func(e redlock.NodeEvent) { downs[which(e)].Add(1) }, NodeUp: func(e redlock.NodeEvent) { ups[which(e)].Add(1) },
 				}))
 			require.NoError(t, l.Init(t.Context()))
+
 			ctx, stop := context.WithCancel(t.Context())
 			var work sync.WaitGroup
 			defer work.Wait()
@@ -360,6 +379,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 					}
 				})
 			}
+
 			for death := range deaths {
 				i := death % 3
 				before := [2]int32{downs[i].Load(), ups[i].Load()}
@@ -370,6 +390,8 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 				require.Eventually(t, func() bool { return told()[1] > 0 }, 20*time.Second, time.Millisecond, "return %d was told to nobody", death)
 				require.Equal(t, [2]int32{1, 1}, told(), "death %d", death)
 			}
+
+			// The deaths went round the nodes, and no node has had a report beyond its own.
 			for i := range servers {
 				require.Equal(t, []int32{int32((deaths + 2 - i) / 3), int32((deaths + 2 - i) / 3)}, []int32{downs[i].Load(), ups[i].Load()}, "node %d", i)
 			}
@@ -404,6 +426,7 @@ func TestWithLogger_IsNotFloodedByAnOutage(t *testing.T) {
 		}
 		w.callers.Wait()
 		w.mems[1].Resume()
+
 		lines := strings.Count(out.Said(), "\n")
 		require.NotZero(t, lines)
 		require.LessOrEqual(t, lines, 2*61, "two nodes, sixty times ten seconds")
@@ -417,12 +440,14 @@ func TestWithLogger_WarnsOfAStuckKeyButNotOfAHolder(t *testing.T) {
 		var out bytes.Buffer
 		w.mems[2].Kill()
 		c, other := w.locker(logTo(&out)), w.locker()
+
 		for i := range 10 {
 			lease := acquire(t, other, fmt.Sprint("x", i))
 			require.ErrorIs(t, errOf(c.Acquire(t.Context(), fmt.Sprint("x", i), redlock.WithWait(time.Second))), redlock.ErrHeld)
 			require.NoError(t, lease.Release(t.Context()))
 		}
 		require.Equal(t, 1, strings.Count(out.String(), "\n"), "that the node is down: %s", &out)
+
 		w.mems[:2].Put("lock:y", "stuck", 0)
 		require.ErrorIs(t, errOf(c.Acquire(t.Context(), "y", redlock.WithWait(time.Second))), redlock.ErrHeld)
 		require.Contains(t, out.String(), "blocked by a key that never expires")
@@ -438,6 +463,7 @@ func TestWithLogger_DoesNotBlameAQuarantineForAHolder(t *testing.T) {
 		w.mems[0].Forget()
 		w.mems[1:].Delay(time.Millisecond)
 		c := w.locker(logTo(&out))
+
 		for range 3 {
 			require.ErrorIs(t, errOf(c.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
 		}
@@ -469,10 +495,12 @@ func TestWithLogger_MayPanicInTheCallersGoroutine(t *testing.T) {
 		l := w.connected(redlock.WithLogger(slog.New(panicky{slog.DiscardHandler, &armed})))
 		require.NoError(t, l.Do(t.Context(), "x", nothing))
 		synctest.Wait()
+
 		time.Sleep(2 * time.Minute) // the next batch has a connection check, whose failure is logged
 		w.mems[0].Refuse(backend.Hello, errors.New("NOPERM"))
 		armed.Store(true)
-		require.Panics(t, func() { _, _ = l.TryAcquire(t.Context(), "y") })
+		require.PanicsWithValue(t, "the log is full", func() { _, _ = l.TryAcquire(t.Context(), "y") })
+
 		w.mems[0].Refuse(backend.Hello, nil)
 		require.NoError(t, l.Do(expiring(t, time.Second), "x", nothing))
 	})

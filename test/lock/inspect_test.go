@@ -47,6 +47,7 @@ func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"catalogue", "job"}, namesOf(all))
 		require.Equal(t, []string{reader.Token()}, all[0].Shared)
+
 		job := all[1]
 		require.Equal(t, lease.Token(), job.Token)
 		require.Equal(t, "me", job.Label)
@@ -57,6 +58,7 @@ func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 		require.WithinDuration(t, began, job.Waiting[0].Since, 2*time.Second)
 		require.Len(t, job.Queue, 1)
 		require.Contains(t, job.Queue[0], "next")
+
 		same := statusOf(t, l, "job")
 		require.Equal(t, same, job)
 
@@ -84,6 +86,7 @@ func TestHeld_CountsByMajority(t *testing.T) {
 		}
 		w.mems[0].Put("lock:"+strings.Repeat("x", 4097), "a", time.Minute) // no name of ours can be so
 		w.mems[1].Put("lock:"+strings.Repeat("x", 4097), "a", time.Minute)
+
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, []string{"two"}, namesOf(all))
@@ -94,11 +97,14 @@ func TestHeld_CountsByMajority(t *testing.T) {
 		require.NoError(t, err, "a minority is down")
 		require.Equal(t, []string{"two"}, namesOf(all))
 		require.Error(t, all[0].Nodes[2].Err)
+
 		w.mems[1].Kill()
 		requireError(t, errOf(l.Held(t.Context(), "t*")), redlock.ErrNoQuorum, `"t*"`, "mem1")
+
 		ctx, stop := context.WithCancel(t.Context())
 		stop()
 		require.ErrorIs(t, errOf(l.Held(ctx, "")), context.Canceled)
+
 		require.NoError(t, l.Close())
 		require.ErrorIs(t, errOf(l.Held(t.Context(), "")), redlock.ErrClosed)
 	})
@@ -154,6 +160,7 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 		for _, name := range []string{"a", "a/b", "a*", "ab", "b[1]", "ä"} {
 			w.mems[0].Put("lock:"+name, "t", time.Minute)
 		}
+
 		for pattern, want := range map[string][]string{
 			"*": {"a", "a*", "a/b", "ab", "b[1]", "ä"}, "a*": {"a", "a*", "a/b", "ab"}, "a": {"a"}, `a\*`: {"a*"}, "?": {"a", "ä"},
 			"*b": {"a/b", "ab"}, "b[1]": {"b[1]"}, "b[*": {"b[1]"}, "a?": {"a*", "ab"}, "none*": nil,
@@ -162,6 +169,7 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, namesOf(all), pattern)
 		}
+
 		require.ErrorIs(t, errOf(l.Held(t.Context(), strings.Repeat("x", 8193))), redlock.ErrConfig)
 		require.ErrorIs(t, errOf(bare.Held(t.Context(), "*")), redlock.ErrConfig)
 		all, err := bare.Held(t.Context(), "lock:a*")
@@ -179,6 +187,7 @@ func TestHeld_RestsBetweenBatches(t *testing.T) {
 			w.mems[:2].Put(fmt.Sprintf("lock:%03d", i), "t", time.Minute)
 		}
 		w.mems.Delay(10 * time.Millisecond)
+
 		began := time.Now()
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
@@ -202,9 +211,11 @@ func TestHeld_FindsEveryLockOfACluster(t *testing.T) {
 		}
 		lease := acquire(t, l, "with a bucket", redlock.WithBucket("b"))
 		defer func() { _ = lease.Release(context.Background()) }()
+
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, append(want, "with a bucket"), namesOf(all))
+
 		for _, pattern := range []string{"with*", "with a bucket"} {
 			all, err = l.Held(t.Context(), pattern)
 			require.NoError(t, err)
@@ -228,6 +239,7 @@ func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
 		defer a.Admins[0].Close()
 		a.Allow(t, rules)
 	}
+
 	l := newLocker(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
 		redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
 	require.NoError(t, l.Init(t.Context()))
@@ -236,6 +248,7 @@ func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
 		lease := acquire(t, l, name)
 		defer func() { _ = lease.Release(context.Background()) }()
 	}
+
 	all, err := l.Held(t.Context(), "")
 	require.NoError(t, err)
 	require.Equal(t, want, namesOf(all))
@@ -259,10 +272,12 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second)
 		}
+
 		began := time.Now()
 		wait(1, "fair", all[2].Acquire, redlock.WithLabel("fair one"), redlock.WithFair())
 		wait(200, "plain", all[1].Acquire, redlock.WithLabel("web 1"))
 		wait(3, "reader", all[2].AcquireShared)
+
 		s := statusOf(t, all[0], "x")
 		require.Len(t, s.Waiting, 3)
 		require.Equal(t, []string{s.Waiting[0].ID + " fair one"}, s.Queue)
@@ -274,6 +289,8 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 			want.Process, want.ID, want.Since = entry.Process, entry.ID, entry.Since
 			require.Equal(t, want, entry)
 		}
+
+		// The callers get the lock in the order of the list.
 		require.NoError(t, held.Release(t.Context()))
 		w.callers.Wait()
 		var order []string
@@ -385,14 +402,16 @@ func TestInspect_HarmsNoLease(t *testing.T) {
 		for i := range 100 {
 			leases = append(leases, acquire(t, a, fmt.Sprint("job", i)))
 		}
+
 		for _, lease := range leases {
 			s := statusOf(t, b, lease.Names()[0])
 			require.True(t, s.Held)
-			require.Error(t, b.Break(t.Context(), lease.Names()[0], "0123456789abcdef"))
+			require.ErrorIs(t, b.Break(t.Context(), lease.Names()[0], "0123456789abcdef"), redlock.ErrHeld)
 		}
 		for _, r := range b.Check(t.Context()) {
 			require.True(t, r.OK, "%+v", r)
 		}
+
 		time.Sleep(time.Minute)
 		for _, lease := range leases {
 			require.NoError(t, lease.Err())
@@ -430,6 +449,7 @@ func TestBusy_CountsCallersWhileHoldersChange(t *testing.T) {
 				w.keepBusy(i, all[i%processes], named("x"), 20*time.Millisecond)
 			}
 			time.Sleep(2 * time.Second)
+
 			for range testmain.Share(t, 200) {
 				busy, err := all[2].Busy(t.Context(), "")
 				require.NoError(t, err)
@@ -452,9 +472,11 @@ func TestBusy_ListsAReservedLock(t *testing.T) {
 		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
 		require.NoError(t, lease.Release(t.Context()))
 		synctest.Wait()
+
 		held, err := all[1].Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Empty(t, held)
+
 		busy, err := all[1].Busy(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, []string{"x"}, namesOf(busy))
@@ -472,6 +494,7 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 				l, other = locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
 			}
 			require.NoError(t, l.Init(t.Context()))
+
 			permit, err := redlock.NewSemaphore(l, "pool", 1).Acquire(t.Context())
 			require.NoError(t, err)
 			defer func() { _ = permit.Release(context.Background()) }()
@@ -480,16 +503,19 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 				w.callers.Go(func() { _, _ = pool.Acquire(w.ctx, redlock.WithLabel("worker")) })
 			}
 			time.Sleep(2 * time.Second)
+
 			for pattern, want := range map[string][]string{"": {"pool#*", "pool#0"}, "po*": {"pool#*", "pool#0"}, `pool#\*`: {"pool#*"}, "ool*": nil, "q*": nil} {
 				busy, err := l.Busy(t.Context(), pattern)
 				require.NoError(t, err)
 				require.Equal(t, want, namesOf(busy), pattern)
 			}
+
 			s := statusOf(t, l, "pool#*")
 			require.False(t, s.Held)
 			require.Len(t, s.Waiting, 1)
 			require.Equal(t, "worker", s.Waiting[0].Label)
 			require.Equal(t, 30, s.Waiting[0].Callers)
+
 			held, err := l.Held(t.Context(), "")
 			require.NoError(t, err)
 			require.Equal(t, []string{"pool#0"}, namesOf(held))
@@ -509,9 +535,11 @@ func TestBreak_TellsEachOfSeveralHolders(t *testing.T) {
 			leases = append(leases, reader)
 		}
 		synctest.Wait() // what is late would come after the Break
+
 		for _, reader := range leases {
 			require.NoError(t, b.Break(t.Context(), "x", reader.Token()))
 		}
+
 		for _, l := range []*redlock.Locker{a, b} {
 			synctest.Wait()
 			writer := tryAcquire(t, l, "x")
@@ -519,6 +547,7 @@ func TestBreak_TellsEachOfSeveralHolders(t *testing.T) {
 			synctest.Wait()
 			require.NoError(t, b.Break(t.Context(), "x", writer.Token()))
 		}
+
 		for _, lease := range leases {
 			<-lease.Context().Done()
 			requireLost(t, lease.Err(), redlock.LostBroken)
@@ -534,12 +563,14 @@ func TestBreak_EndsOneReaderOnly(t *testing.T) {
 		one := acquireShared(t, a, "x")
 		two := acquireShared(t, a, "x")
 		synctest.Wait()
+
 		s := statusOf(t, b, "x")
 		require.True(t, s.Known && s.Held)
 		require.Empty(t, s.Token)
 		require.ElementsMatch(t, []string{one.Token(), two.Token()}, s.Shared)
 		require.Greater(t, s.TTL, 9*time.Second)
 		require.Equal(t, s.Shared, s.Nodes[0].Shared)
+
 		require.NoError(t, b.Break(ctx, "x", one.Token()))
 		time.Sleep(5 * time.Second)
 		lost, ok := one.Err().(*redlock.LostError) //nolint:errorlint // the very one
@@ -548,6 +579,7 @@ func TestBreak_EndsOneReaderOnly(t *testing.T) {
 		require.NoError(t, two.Err(), "no other reader")
 		s = statusOf(t, b, "x")
 		require.Equal(t, []string{two.Token()}, s.Shared)
+
 		require.NoError(t, two.Release(ctx))
 		s = statusOf(t, b, "x")
 		require.False(t, s.Held)

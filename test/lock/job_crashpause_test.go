@@ -23,6 +23,7 @@ func TestWithCrashPause_PausesOnlyAfterACrash(t *testing.T) {
 		require.NoError(t, lease.Release(t.Context()))
 		lease, err := host.TryAcquire(t.Context(), "job", pause)
 		require.NoError(t, err, "there is none after a release")
+
 		time.Sleep(time.Hour)
 		until := lease.Until()
 		require.NoError(t, host.Close(), "which releases nothing")
@@ -31,11 +32,13 @@ func TestWithCrashPause_PausesOnlyAfterACrash(t *testing.T) {
 		_, err = l.Acquire(expiring(t, time.Second), "job", pause)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
+
 		time.Sleep(20 * time.Second)
 		w.mems[0].Forget() // one that remembers is enough
 		lease = acquire(t, l, "job", pause)
 		require.GreaterOrEqual(t, time.Since(until), 30*time.Second)
 		require.Less(t, time.Since(until), 45*time.Second, "others did not begin it anew")
+
 		require.NoError(t, lease.Release(t.Context()))
 		w.gone("redlock:h:lock:job")
 		tryAcquire(t, l, "job", pause)
@@ -49,6 +52,7 @@ func TestWithCrashPause_BeginsWithTheNextCaller(t *testing.T) {
 		acquire(t, l, "x", p)
 		require.NoError(t, l.Close())
 		time.Sleep(24 * time.Hour)
+
 		asked := time.Now()
 		acquire(t, w.locker(), "x", p)
 		require.GreaterOrEqual(t, time.Since(asked), time.Minute)
@@ -78,11 +82,13 @@ func TestWithCrashPause_PausesOncePerCrash(t *testing.T) {
 			l := w.locker(redlock.WithCrashPause(time.Minute), redlock.WithWait(0))
 			w.mems.Put(backend.CrashPrefix+"lock:job", "crashed", time.Hour)
 			w.mems[2].Put("lock:job", "a rival", time.Second)
+
 			if resets {
 				require.NoError(t, errOf(l.Reset(t.Context(), "job")))
 			} else {
 				require.ErrorIs(t, runJob(t, l, nil), redlock.ErrHeld)
 			}
+
 			time.Sleep(time.Minute + time.Second)
 			require.NoError(t, runJob(t, l, nil))
 		})
@@ -95,6 +101,7 @@ func TestWithCrashPause_PausesOnceAfterAReleaseThatANodeMissed(t *testing.T) {
 		l := w.connected()
 		p := redlock.WithCrashPause(time.Hour)
 		lease := acquire(t, l, "x", p)
+
 		w.mems[0].Kill()
 		require.NoError(t, lease.Release(t.Context()))
 		require.NoError(t, l.Close()) // or it would delete the marker when the node is back
@@ -102,6 +109,7 @@ func TestWithCrashPause_PausesOnceAfterAReleaseThatANodeMissed(t *testing.T) {
 		w.mems[0].Start()
 		_ = l.Health(t.Context())
 		time.Sleep(time.Minute)
+
 		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x", p)), redlock.ErrHeld)
 		time.Sleep(time.Hour + time.Second)
 		tryAcquire(t, l, "x", p)
@@ -117,8 +125,10 @@ func TestWithCrashPause_NeedsAQuorum(t *testing.T) {
 		acquire(t, host, "job", pause)
 		require.NoError(t, host.Close())
 		time.Sleep(11 * time.Second)
+
 		w.mems[:2].Refuse(backend.Eval, errors.New("busy"))
 		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "job", pause)), redlock.ErrNoQuorum)
+
 		w.mems[:2].Refuse(backend.Eval, nil)
 		began := time.Now()
 		w.mems[0].Hang()
@@ -141,6 +151,7 @@ func TestWithCrashPause_EndsBesideAFullServer_OnRedis(t *testing.T) {
 	pause := redlock.WithCrashPause(time.Second)
 	acquire(t, host, "job", pause)
 	require.NoError(t, host.Close())
+
 	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
 	require.NoError(t, acquire(t, l, "job", pause, redlock.WithWait(10*time.Second)).Release(t.Context()))
 }
@@ -154,10 +165,12 @@ func TestWithCrashPause_KeepsItsMarkerUntilTheLastRelease(t *testing.T) {
 		later(t, first, time.Millisecond)
 		outer := acquire(t, l, "job")
 		require.Equal(t, first.Token(), outer.Token(), "handed over")
+
 		inner, err := l.Acquire(outer.Context(), "job")
 		require.NoError(t, err)
 		require.NoError(t, outer.Release(t.Context()))
 		require.Contains(t, w.mems[0].Keys(), key)
+
 		require.NoError(t, inner.Release(t.Context()))
 		synctest.Wait()
 		require.NotContains(t, w.mems[0].Keys(), key)
@@ -166,13 +179,18 @@ func TestWithCrashPause_KeepsItsMarkerUntilTheLastRelease(t *testing.T) {
 
 // Under a lease of its own a call pauses for nobody, and several names or readers have no pause.
 func TestWithCrashPause_NestsAndRefusesOtherKinds(t *testing.T) {
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+	pause := redlock.WithCrashPause(time.Minute)
+
+	inCase(t, "a nested call does not pause", setup{nodes: 1}, func(t *testing.T, w *world) {
 		l := w.locker()
-		pause := redlock.WithCrashPause(time.Minute)
 		require.NoError(t, l.Do(t.Context(), "a", func(ctx context.Context) error {
 			return l.Do(ctx, "a", nothing, pause, redlock.WithReentry())
 		}, pause, redlock.WithOncePer(time.Hour)))
 		tryAcquire(t, l, "a", pause)
+	})
+
+	inCase(t, "other kinds and a pause of zero are refused", setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.locker()
 		_, all := l.AcquireAll(t.Context(), []string{"a", "b"}, pause)
 		_, shared := l.AcquireShared(t.Context(), "a", pause)
 		_, none := l.TryAcquire(t.Context(), "a", redlock.WithCrashPause(0))

@@ -44,6 +44,7 @@ func TestWithOncePer_RunsOnceADayOnTwentyHosts(t *testing.T) {
 		for i := range 20 {
 			hosts = append(hosts, w.locker(redlock.WithClock(wrongClock(time.Duration(i-10)*time.Hour))))
 		}
+
 		rnd := rand.New(rand.NewPCG(1, 2))
 		for day := range 5 {
 			var j job
@@ -57,6 +58,7 @@ func TestWithOncePer_RunsOnceADayOnTwentyHosts(t *testing.T) {
 					}
 				})
 			}
+
 			for range 3 { // one after the other, so that each has its turn
 				for _, m := range w.mems {
 					time.Sleep(time.Minute)
@@ -65,6 +67,7 @@ func TestWithOncePer_RunsOnceADayOnTwentyHosts(t *testing.T) {
 					m.Forget()
 				}
 			}
+
 			w.callers.Wait()
 			require.EqualValues(t, 1, j.runs.Load(), "day %d", day)
 			time.Sleep(23 * time.Hour)
@@ -90,6 +93,7 @@ func TestWithOncePer_DoesNotWaitForTheRun(t *testing.T) {
 				require.InDelta(t, time.Hour, done.RetryAfter, float64(5*time.Second))
 			})
 		}
+
 		w.callers.Wait()
 		require.EqualValues(t, 1, j.runs.Load())
 	})
@@ -125,6 +129,7 @@ func TestWithOncePer_RunsOnceBesideAPausedHost(t *testing.T) {
 					defer stall()
 					return b.send()
 				})
+
 				var j job
 				for i, l := range []*redlock.Locker{paused, w.locker()} {
 					w.callers.Go(func() {
@@ -132,6 +137,7 @@ func TestWithOncePer_RunsOnceBesideAPausedHost(t *testing.T) {
 						_ = l.Do(t.Context(), "job", func(ctx context.Context) error { return j.run(ctx, 0) }, redlock.WithOncePer(time.Hour))
 					})
 				}
+
 				w.callers.Wait()
 				require.EqualValues(t, 1, j.runs.Load(), "request %d, %d nodes", request, nodes)
 			})
@@ -148,14 +154,17 @@ func TestWithOncePer_OutlivesNodesThatLoseTheirData(t *testing.T) {
 			return l.Do(t.Context(), "job", nothing, redlock.WithOncePer(time.Hour))
 		}
 		require.NoError(t, try())
+
 		for _, m := range w.mems {
 			m.Forget()
 			time.Sleep(locktest.NodesOf(l).Deployment.Quarantine + time.Second)
 			require.ErrorIs(t, try(), redlock.ErrDone)
 		}
+
 		w.mems[:2].Forget()
 		time.Sleep(time.Second)
 		require.ErrorIs(t, l.Do(t.Context(), "job", nil, redlock.WithOncePer(time.Hour)), redlock.ErrDone, "one that remembers is enough")
+
 		time.Sleep(time.Hour)
 		require.NoError(t, try(), "what the nodes were told again does not live for longer")
 	})
@@ -170,12 +179,14 @@ func TestWithOncePer_RunsAgainWhenAllCopiesAreLost(t *testing.T) {
 				return l.Do(t.Context(), name, nothing, opts...)
 			}
 			require.NoError(t, try("job", redlock.WithOncePer(time.Hour)))
+
 			w.mems[:forget].Forget()
 			require.NoError(t, try("another"))
 			time.Sleep(time.Minute) // the last quarantine is over
 			if forget == 2 {
 				w.mems[2].Kill()
 			}
+
 			require.NoError(t, try("job", redlock.WithOncePer(time.Hour)), "%d forgot", forget)
 		})
 	}
@@ -237,6 +248,7 @@ func TestWithOncePer_RefusesOtherKindsAndBadPeriods(t *testing.T) {
 			_, err := l.TryAcquire(t.Context(), "a", redlock.WithOncePer(d))
 			bad = append(bad, err)
 		}
+
 		for i, err := range bad {
 			require.ErrorIs(t, err, redlock.ErrConfig, fmt.Sprint(i))
 			require.ErrorContains(t, err, "WithOncePer", fmt.Sprint(i))
@@ -251,12 +263,14 @@ func TestWithOncePer_SharesTheLockWithAnOlderClient(t *testing.T) {
 		lease := tryAcquire(t, newer, "job", redlock.WithOncePer(time.Hour), redlock.WithLabel("host 1"))
 		require.ErrorIs(t, errOf(older.TryAcquire(t.Context(), "job")), redlock.ErrHeld)
 		require.NoError(t, lease.Release(t.Context()))
+
 		for _, m := range w.mems {
 			value, ttl, ok := m.Get("redlock:r:lock:job")
 			require.True(t, ok)
 			require.Regexp(t, `^[0-9a-f-]{36} host 1$`, value)
 			require.InDelta(t, time.Hour, ttl, float64(time.Second))
 		}
+
 		lease = tryAcquire(t, older, "job")
 		require.ErrorIs(t, errOf(newer.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))), redlock.ErrDone)
 		require.NoError(t, lease.Release(t.Context()))
@@ -283,6 +297,7 @@ func TestWithOncePer_ReportsADroppedRun(t *testing.T) {
 				require.NoError(t, runJob(t, l, nil))
 			}
 			time.Sleep(time.Until(now))
+
 			done := requireDone(t, runJob(t, l, nil))
 			require.Equal(t, c.want, done.OffSchedule)
 			require.Equal(t, c.want, strings.Contains(done.Error(), "WithSchedule"))
@@ -313,14 +328,18 @@ func TestWithOncePer_AppliesAShorterPeriodAtOnce(t *testing.T) {
 			if older { // an older client writes the marker alone
 				w.mems.Delete(backend.HistoryPrefix + "lock:job")
 			}
+
 			time.Sleep(time.Minute)
 			require.Equal(t, 59*time.Minute, requireDone(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour))).RetryAfter)
+
 			time.Sleep(59 * time.Minute)
 			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(time.Hour)))
 			require.Equal(t, time.Hour, jobOf(t, l).PeriodLeft)
+
 			done := requireDone(t, runJob(t, l, nil, redlock.WithOncePer(day)))
 			require.Equal(t, time.Hour, done.RetryAfter, "a longer one begins with the next run")
 			require.False(t, done.OffSchedule)
+
 			time.Sleep(time.Minute)
 			require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { time.Sleep(2 * time.Minute); return nil }, redlock.WithOncePer(time.Minute)))
 			require.Zero(t, jobOf(t, l).PeriodLeft, "after a run that outlasts its period")
@@ -335,11 +354,13 @@ func TestWithRerun_RepeatsUntilARunSucceeds(t *testing.T) {
 		opts := []redlock.LockOption{redlock.WithOncePer(time.Hour), redlock.WithRerun()}
 		broken := errors.New("disk full")
 		require.ErrorIs(t, l.Do(t.Context(), "job", func(context.Context) error { return broken }, opts...), broken)
-		require.Panics(t, func() { _ = l.Do(t.Context(), "job", func(context.Context) error { panic("!") }, opts...) })
+		require.PanicsWithValue(t, "!", func() { _ = l.Do(t.Context(), "job", func(context.Context) error { panic("!") }, opts...) })
+
 		var j job
 		work := func(ctx context.Context) error { return j.run(ctx, 20*time.Minute) }
 		require.NoError(t, other.Do(t.Context(), "job", work, opts...))
 		require.ErrorIs(t, l.Do(t.Context(), "job", work, opts...), redlock.ErrDone)
+
 		time.Sleep(41 * time.Minute)
 		require.NoError(t, l.Do(t.Context(), "job", work, opts...))
 
@@ -409,16 +430,18 @@ func TestRelease_LogsOnlyWhatStaysUnknown(t *testing.T) {
 		cause    string
 	}{
 		"recorded by the release": {func(w *world, lease *redlock.Lease) {
-			require.Error(w.t, lease.MarkDone(w.ctx))
+			require.ErrorIs(w.t, lease.MarkDone(w.ctx), redlock.ErrNoQuorum)
 			w.mems.Refuse(backend.Eval, nil)
 		}, 0, ""},
-		"reported by Unmark": {func(w *world, lease *redlock.Lease) { require.Error(w.t, lease.Unmark(w.ctx)) }, 0, ""},
+		"reported by Unmark": {func(w *world, lease *redlock.Lease) {
+			require.ErrorIs(w.t, lease.Unmark(w.ctx), redlock.ErrNoQuorum)
+		}, 0, ""},
 		"released before": {func(w *world, lease *redlock.Lease) {
 			require.NoError(w.t, lease.Release(w.ctx))
 			time.Sleep(time.Minute)
 		}, 1, "OOM"},
 		"a later try fails otherwise": {func(w *world, lease *redlock.Lease) {
-			require.Error(w.t, lease.MarkDone(w.ctx))
+			require.ErrorIs(w.t, lease.MarkDone(w.ctx), redlock.ErrNoQuorum)
 			w.mems.Hang()
 		}, 1, "too few nodes recorded.*OOM"},
 		"lost before any try": {func(w *world, lease *redlock.Lease) {
@@ -450,6 +473,7 @@ func TestUnmark_WithdrawsTheRun(t *testing.T) {
 		require.NoError(t, lease.MarkDone(t.Context()))
 		require.NoError(t, lease.Unmark(t.Context()))
 		require.NoError(t, lease.Release(t.Context()))
+
 		lease = tryAcquire(t, l, "job", redlock.WithOncePer(time.Hour))
 		w.mems[:2].Hang()
 		err := lease.Unmark(t.Context())
@@ -458,6 +482,7 @@ func TestUnmark_WithdrawsTheRun(t *testing.T) {
 		time.Sleep(time.Second)
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Unmark(t.Context()), redlock.ErrReleased)
+
 		plain, err := l.TryAcquire(t.Context(), "job")
 		require.NoError(t, err, "without the option nobody looks")
 		require.NoError(t, plain.Unmark(t.Context()))
@@ -492,6 +517,7 @@ func TestUnmark_OutranksAStaleNode(t *testing.T) {
 		synctest.Wait() // Acquire returns with a majority, which need not include this node
 		w.mems[2].Kill()
 		require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
+
 		w.mems[2].Start()
 		time.Sleep(time.Hour)
 		require.Contains(t, w.mems[2].Keys(), backend.RunPrefix+"lock:job")
@@ -516,6 +542,7 @@ func TestUnmark_OutlastsTheHistory(t *testing.T) {
 				w.mems[2].Kill()
 				require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
 			}
+
 			w.mems[2].Start()
 			w.awaitQuarantine()
 			require.NoError(t, runJob(t, l, nil, once), step)
@@ -561,7 +588,7 @@ func TestLastRun_ReportsTheRunWhileItCounts(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		require.ErrorIs(t, errOf(l.LastRun(t.Context(), "job")), redlock.ErrNoQuorum, "one that shows none may have lost it")
-		require.ErrorContains(t, errOf(l.LastRun(t.Context(), "")), "name")
+		requireError(t, errOf(l.LastRun(t.Context(), "")), redlock.ErrConfig, "name")
 	})
 }
 

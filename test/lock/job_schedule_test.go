@@ -38,11 +38,13 @@ func TestWithSchedule_RunsOncePerTick(t *testing.T) {
 		nightly, first := redlock.WithSchedule(every(day)), time.Now()
 		time.Sleep(19 * time.Hour)
 		require.NoError(t, runJob(t, l, nil, nightly))
+
 		time.Sleep(4 * time.Hour)
 		done := requireDone(t, runJob(t, l, nil, nightly))
 		require.True(t, done.Tick.Equal(first))
 		require.NotErrorIs(t, done, redlock.ErrRunFailed)
 		require.ErrorContains(t, done, "for the tick of 2000-01-01T00:00:00Z")
+
 		time.Sleep(time.Hour - time.Minute - time.Second)
 		requireDone(t, runJob(t, l, nil, nightly))
 		time.Sleep(time.Second)
@@ -69,6 +71,7 @@ func TestWithSchedule_LimitsAnIntervalByAPeriod(t *testing.T) {
 			time.Sleep(time.Hour - 30*time.Second)
 		}
 		require.Contains(t, log.String(), "use WithOncePer")
+
 		for range 2 {
 			require.NoError(t, runJob(t, l, nil, hourly, redlock.WithOncePer(time.Minute)))
 			time.Sleep(2 * time.Minute)
@@ -93,12 +96,14 @@ func TestWithSchedule_ReportsMissedTicks(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 		require.Empty(t, log.String())
+
 		time.Sleep(3 * time.Hour)
 		require.NoError(t, runJob(t, l, nil, hourly))
 		require.Contains(t, log.String(), "missed=3")
 		last := jobOf(t, l).Runs[0]
 		require.Equal(t, 3, last.Missed)
 		require.True(t, last.Previous.Equal(first.Add(time.Hour)))
+
 		requireDone(t, runJob(t, l, nil, redlock.WithTick(first.Add(3*time.Hour))))
 	})
 }
@@ -163,14 +168,18 @@ func TestDo_ReportsAnOverdueHolder(t *testing.T) {
 					own = nil
 				}
 				hung := acquire(t, w.locker(), "job", own...)
+
+				// A minute later the holder is not overdue yet.
 				time.Sleep(time.Minute)
 				var overdue *redlock.OverdueError
 				require.NotErrorAs(t, runJob(t, l, nil, opts...), &overdue)
+
 				time.Sleep(time.Hour)
 				err := runJob(t, l, nil, opts...)
 				require.ErrorAs(t, err, &overdue)
 				require.ErrorIs(t, err, redlock.ErrHeld)
 				require.True(t, overdue.Since.Equal(began))
+
 				require.NoError(t, hung.Release(t.Context()))
 			})
 		}
@@ -198,6 +207,7 @@ func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		}
 		require.Empty(t, jobOf(t, l).Runs)
+
 		w.mems[0].Kill()
 		w.mems[1].StepClock(-day)
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(5*time.Minute))), "one wrong clock refuses nothing")
@@ -241,6 +251,7 @@ func TestJob_KeepsABoundedHistoryAndTheLastTick(t *testing.T) {
 			lease := acquire(t, l, "job", redlock.WithTick(time.Now()), redlock.WithLabel(fmt.Sprint("host ", i)))
 			require.NoError(t, errors.Join(lease.Unmark(t.Context()), lease.Release(t.Context())))
 		}
+
 		runs := jobOf(t, l).Runs
 		require.Len(t, runs, 20)
 		require.Equal(t, "host 49", runs[0].Label)
@@ -267,6 +278,7 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 			lease := acquire(t, l, "job", hourly)
 			return lease
 		}
+
 		for _, c := range []struct {
 			outcome redlock.Outcome
 			reason  string
@@ -291,6 +303,7 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 		} {
 			c.run(w.locker(redlock.WithLabel("host 1")))
 			time.Sleep(time.Minute)
+
 			done, last := requireDone(t, runJob(t, other, nil, hourly)), jobOf(t, other).Runs[0]
 			require.Equal(t, []any{c.outcome, c.reason, c.outcome, c.reason, "host 1"}, []any{done.Outcome, done.Reason, last.Outcome, last.Reason, last.Label})
 			require.Equal(t, c.outcome.IsFailure(), errors.Is(done, redlock.ErrRunFailed))
@@ -311,13 +324,16 @@ func TestJobs_ListsByPattern(t *testing.T) {
 		require.NoError(t, runJob(t, l, nil))
 		w.mems[1].Put(backend.RunPrefix+"lock:older", "token a host", time.Hour)
 		w.mems[0].Forget()
+
 		jobs, err := l.Jobs(t.Context(), "*")
 		require.NoError(t, err)
 		require.Len(t, jobs, 41)
 		require.Equal(t, redlock.JobStatus{Name: "older", Runs: []redlock.RunRecord{{Label: "a host", Outcome: redlock.RunUnknown}}, PeriodLeft: time.Hour}, jobs[0])
+
 		jobs, err = l.Jobs(t.Context(), "report:4?")
 		require.NoError(t, err)
 		require.Len(t, jobs, 10)
+
 		w.mems[1].Kill()
 		require.ErrorIs(t, errOf(l.Jobs(t.Context(), "*")), redlock.ErrNoQuorum)
 	})
@@ -335,9 +351,11 @@ func TestReset_EndsAPeriodAndACrashPause(t *testing.T) {
 			require.Equal(t, want, ended)
 		}
 		reset(redlock.ResetResult{})
+
 		acquire(t, host, "job", once, pause, tick)
 		require.False(t, jobOf(t, l).Crashed)
 		require.ErrorIs(t, errOf(l.Reset(t.Context(), "job", redlock.WithWait(0))), redlock.ErrHeld)
+
 		require.NoError(t, host.Close())
 		time.Sleep(time.Minute)
 		require.True(t, jobOf(t, l).Crashed)
@@ -369,6 +387,7 @@ func TestReset_CancelsATickOfWrongClocks(t *testing.T) {
 		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().Add(30*day))))
 		w.mems[0].StepClock(-30 * day)
 		requireDone(t, runJob(t, l, nil, redlock.WithTick(time.Now())))
+
 		ended, err := l.Reset(t.Context(), "job")
 		require.NoError(t, err)
 		require.Equal(t, redlock.ResetResult{Tick: true}, ended)

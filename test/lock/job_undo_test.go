@@ -43,11 +43,12 @@ func (w *world) stalledAtRecord(d time.Duration, opts ...redlock.Option) *redloc
 
 // Three hosts start a job as a scheduler does. The servers stall for a second before each of their requests in turn.
 func TestJob_RunsOnceWhereverTheServersStall(t *testing.T) {
-	for name, c := range map[string]struct {
+	type scene struct {
 		setup
 		step  string
 		extra []redlock.LockOption
-	}{
+	}
+	scenes := map[string]scene{
 		"tick":        {setup{nodes: 1}, "tick", nil},
 		"period":      {setup{nodes: 1}, "period", nil},
 		"three nodes": {setup{nodes: 3}, "tick", nil},
@@ -55,9 +56,12 @@ func TestJob_RunsOnceWhereverTheServersStall(t *testing.T) {
 		"cache mode":  {setup{nodes: 1, opts: []redlock.Option{redlock.WithCacheMode()}}, "tick", nil},
 		"long TTL":    {setup{nodes: 1}, "tick", []redlock.LockOption{redlock.WithTTL(time.Hour), redlock.WithoutRenewal()}},
 		"crash pause": {setup{nodes: 1}, "tick", []redlock.LockOption{redlock.WithCrashPause(time.Hour)}},
-	} {
+	}
+
+	for name, c := range scenes {
 		for _, seed := range firstOrAll[uint64](t, 0, 1, 2, 3, 4, 5) {
 			t.Run(fmt.Sprint(name, ", seed ", seed), func(t *testing.T) {
+				// The stall moves on by one request each time, until the hosts no longer get that far.
 				for request, hasStalled := int32(1), true; hasStalled; request++ {
 					for _, isOvertaken := range []bool{false, true} {
 						inWorld(t, c.setup, func(_ *testing.T, w *world) {
@@ -152,7 +156,7 @@ func TestClose_WaitsBrieflyForAnUndo(t *testing.T) {
 		inCase(t, name, c.setup, func(t *testing.T, w *world) {
 			var log strings.Builder
 			l := w.stalledAtRecord(time.Minute, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-			require.Error(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)))
+			require.ErrorIs(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)), redlock.ErrNoQuorum)
 
 			began := time.Now()
 			time.AfterFunc(time.Second, w.mems[:c.resumed].Resume)
@@ -172,7 +176,7 @@ func TestClose_WaitsForNoUndoOfARefusedWrite(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.process()
 		w.mems.Refuse(backend.Eval, errFull)
-		require.Error(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)))
+		require.ErrorIs(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)), redlock.ErrNoQuorum)
 
 		began := time.Now()
 		require.NoError(t, l.Close())
@@ -235,7 +239,7 @@ func TestRelease_LeavesTheCrashMarkerOfInterruptedWork(t *testing.T) {
 		require.ErrorIs(t, lease.Release(marker.WithInterrupted(w.ctx)), redlock.ErrNoQuorum)
 
 		time.Sleep(time.Minute)
-		require.ErrorContains(t, runJob(t, w.locker(), nil, pause, redlock.WithWait(0)), "crash")
+		requireError(t, runJob(t, w.locker(), nil, pause, redlock.WithWait(0)), redlock.ErrHeld, "crash")
 	})
 }
 
