@@ -105,6 +105,7 @@ func TestScenarios(t *testing.T) {
 func TestProgram(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
 	var out, progress bytes.Buffer
 	file := filepath.Join(t.TempDir(), "out.json")
 	args := []string{"-rounds", "1", "-n", "20", "-run", "^S1$", "-json", file}
@@ -119,9 +120,11 @@ func TestProgram(t *testing.T) {
 	if text, err := os.ReadFile(file); err != nil || !bytes.Contains(text, []byte(`"p50 µs"`)) {
 		t.Errorf("%v: %.200s", err, text)
 	}
+
 	if code := run(t.Context(), []string{"-rounds", "0"}, io.Discard, io.Discard); code != 2 {
 		t.Errorf("no rounds: status %d", code)
 	}
+
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if code := run(ended, nil, io.Discard, io.Discard); code != 1 {

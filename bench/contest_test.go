@@ -43,11 +43,13 @@ func TestCrew(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.close()
+
 	j := job{Name: "crew", Start: now(), Hold: time.Millisecond}
 	stays, err := c.do(j, j)
 	if overlaps, _ := judge(stays); err != nil || len(stays) != 2 || overlaps != 0 {
 		t.Errorf("stays %v, %d overlaps: %v", stays, overlaps, err)
 	}
+
 	if _, err := newCrew(t.Context(), maker{name: "nobody"}, srv.addrs, 1); err == nil {
 		t.Error("an implementation that nobody knows was opened")
 	}

@@ -75,6 +75,7 @@ func TestOutageIsTheLongestGap(t *testing.T) {
 			}
 			return grantsAll.acquire(ctx, name)
 		}}
+
 		gap, err := new(network).outage(t.Context(), c, func() error {
 			pause(t.Context(), time.Second+callEvery/2)
 			down.Store(true)

@@ -127,6 +127,7 @@ func TestUnits(t *testing.T) {
 	files, err := filepath.Glob("systemd/*.[st]*")
 	require.NoError(t, err)
 	require.Len(t, files, 3)
+
 	args := []string{"verify", "--man=no"}
 	for _, file := range files {
 		text := regexp.MustCompile(`/usr/(local/)?bin/\w+`).ReplaceAllString(read(t, file), "/bin/true")
@@ -137,6 +138,7 @@ func TestUnits(t *testing.T) {
 	redis := filepath.Join(dir, "redis.service") // and the drop-in for it
 	require.NoError(t, os.WriteFile(redis, []byte("[Service]\nExecStart=/bin/true\n"+read(t, "systemd/redlock-seal.conf")), 0o600))
 	args = append(args, redis)
+
 	out, err := exec.CommandContext(t.Context(), verify, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NotContains(t, string(out), "Unknown", "%s", out)

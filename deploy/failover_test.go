@@ -349,6 +349,7 @@ func TestRollingRestartOfAGroup(t *testing.T) {
 			t.Parallel()
 			g := startPlannedGroup(t, roundTrip)
 			load := g.startLoad()
+
 			require.NoError(t, g.UpgradeBy(t.Context(), "", func(ctx context.Context) error {
 				if code, out := g.failOver(); code != 0 {
 					return errors.New(out)
@@ -359,6 +360,7 @@ func TestRollingRestartOfAGroup(t *testing.T) {
 				require.NoError(t, s.Restart(t.Context(), false))
 				time.Sleep(30 * time.Second)
 			}
+
 			t.Log("the longest time without a grant:", load.finish(t))
 		})
 	}

@@ -106,6 +106,7 @@ func TestTheDashboardShowsAFirstLoss(t *testing.T) {
       - {series: 'redlock_leases_lost_total{job="a",instance="ends",redlock_reason="taken"}', values: _ _ 1 stale}
     promql_expr_test:
 `
+
 	queries := regexp.MustCompile(`"expr": "(.*redlock_leases_lost_total.*)"`).FindAllStringSubmatch(read(t, "grafana/redlock.json"), -1)
 	require.Len(t, queries, 2)
 	for _, m := range queries {
@@ -114,6 +115,7 @@ func TestTheDashboardShowsAFirstLoss(t *testing.T) {
 			text += fmt.Sprintf("      - {expr: \"sum(%s)\", eval_time: %s, exp_samples: [{labels: '{}', value: %d}]}\n", query, at, want)
 		}
 	}
+
 	file := filepath.Join(t.TempDir(), "test.yml")
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	play(t, file)
@@ -124,6 +126,7 @@ func TestTheDashboardShowsContentionByClass(t *testing.T) {
 	queries := regexp.MustCompile(`"expr": "(sum by \(redlock_name\).*)"`).FindAllStringSubmatch(read(t, "grafana/redlock.json"), -1)
 	require.Len(t, queries, 2)
 	fill := strings.NewReplacer("$job", "a", "$__rate_interval", "4m0s")
+
 	text := `tests:
   - interval: 1m
     input_series:
@@ -140,6 +143,7 @@ func TestTheDashboardShowsContentionByClass(t *testing.T) {
         eval_time: 8m
         exp_samples: [{labels: '{redlock_name="report"}', value: 2}]
 `
+
 	file := filepath.Join(t.TempDir(), "test.yml")
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	play(t, file)

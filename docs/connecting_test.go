@@ -41,6 +41,7 @@ func TestConnectingShowsAddressesThatParse(t *testing.T) {
 		return err
 	}
 	span := regexp.MustCompile("`([^`]+)`")
+
 	forms := table(connectingSection(t, "Addresses"), "A ")
 	require.Greater(t, len(forms), 5)
 	for _, cells := range forms {
@@ -48,6 +49,7 @@ func TestConnectingShowsAddressesThatParse(t *testing.T) {
 			require.NoError(t, parse(m[1]), m[1])
 		}
 	}
+
 	rewrites := table(connectingSection(t, "Addresses from a platform or redis-cli"), "`")
 	require.Greater(t, len(rewrites), 10)
 	for _, cells := range rewrites {

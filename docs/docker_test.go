@@ -41,11 +41,13 @@ func runContainer(t *testing.T, lines string) {
 	t.Helper()
 	own := strings.NewReplacer("OWN", dockerName(t), "IMAGE", localImage)
 	needs(t, "a container engine on amd64", `[ "$(docker version -f '{{.Server.Arch}}')" = amd64 ]`)
+
 	dir := release(t, "make release ONLY=linux/amd64")
 	require.NoError(t, os.CopyFS(dir+"/deploy/container", os.DirFS("deploy/container")))
 	write(t, dir+"/deploy/container/Dockerfile", own.Replace(changed(t, page(t, "deploy/container/Dockerfile"), "FROM redlock:", "FROM OWN:",
 		"debian:bookworm-slim", "IMAGE", "FROM $BASE", "FROM $BASE\nENV PATH=/usr/local/bin:$PATH")))
 	atEnd(t, own.Replace("docker rm -fv OWN OWN-redis; docker rmi OWN:scheduler OWN:latest OWN:0.0.1"))
+
 	const nodes = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"
 	const before = `set -e
 mkdir image
@@ -58,6 +60,7 @@ docker run -d --name OWN-redis --network none IMAGE sh -c 'for port in 7001 7002
 	const after = `until docker logs OWN | grep 'works, term'; do sleep; done
 docker stop -t 60 OWN
 docker logs OWN`
+
 	lines = changed(t, lines, " scheduler", " OWN:scheduler", "redis1:6379,redis2:6379,redis3:6379", nodes,
 		"docker run", "until docker run --rm --network container:OWN-redis -e REDLOCK_NODES="+nodes+" OWN init --node-timeout 2s; do sleep; done\n"+
 			"docker run -d --name OWN --network container:OWN-redis")

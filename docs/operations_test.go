@@ -83,9 +83,11 @@ func TestOperationsCommands(t *testing.T) {
 func TestOperationsNames(t *testing.T) {
 	text, root := operatorsPages(t), sources(t, ".", "internal/core/nodeset", "internal/core/node")
 	lines := strings.Split(root, "\n")
+
 	for _, m := range regexp.MustCompile("`(redlock: [^`]+)`").FindAllStringSubmatch(text, -1) {
 		require.Contains(t, root, `"`+m[1]+`"`, "a log line")
 	}
+
 	names := regexp.MustCompile("`((?:With|Err|Node|Lost|Acquire|Renewed|Released|Shard|Do|Lease)[A-Za-z.]*)[`(]").FindAllStringSubmatch(text, -1)
 	require.Greater(t, len(names), 15)
 	for _, m := range names {
@@ -98,6 +100,7 @@ func TestOperationsNames(t *testing.T) {
 			return strings.Contains(line, member) && declared.MatchString(line)
 		}), m[1])
 	}
+
 	for _, m := range regexp.MustCompile(`go run \. -([a-z]+)`).FindAllStringSubmatch(text, -1) {
 		require.Contains(t, sources(t, "bench"), `"`+m[1]+`"`, "a flag of the bench")
 	}

@@ -43,6 +43,7 @@ func linesOf(t *testing.T, word string, do func(path, line string), endings ...s
 		case d.IsDir() || !slices.Contains(endings, filepath.Ext(path)):
 			return nil
 		}
+
 		text, err := os.ReadFile(path)
 		for line := range strings.Lines(string(text)) {
 			if strings.Contains(line, word) {

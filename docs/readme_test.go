@@ -118,6 +118,7 @@ func keepFull(t *testing.T, cache *redis.Client) {
 	ctx := t.Context()
 	require.NoError(t, cache.ConfigSet(ctx, "maxmemory-policy", "volatile-lru").Err())
 	require.NoError(t, cache.ConfigSet(ctx, "maxmemory", "4mb").Err())
+
 	written, value := 0, strings.Repeat("x", 20<<10)
 	add := func() error {
 		written++
@@ -126,6 +127,7 @@ func keepFull(t *testing.T, cache *redis.Client) {
 	for redistest.Info(cache.Info(ctx, "stats").Val(), "evicted_keys") == "0" {
 		require.NoError(t, add())
 	}
+
 	var writer sync.WaitGroup
 	t.Cleanup(writer.Wait)
 	writer.Go(func() {

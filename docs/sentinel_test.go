@@ -19,6 +19,7 @@ func runSentinel(t *testing.T, lines string) {
 	testmain.NeedRedis(t)
 	confs := regexp.MustCompile("(?s)```conf\n(.*?)```").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
 	require.Len(t, confs, 2)
+
 	free := ports(t, 6)
 	servers, sentinels := free[:3], free[3:]
 	replica := changed(t, confs[0][1], "10.0.0.1 6379", "127.0.0.1 "+servers[0])
@@ -29,6 +30,7 @@ func runSentinel(t *testing.T, lines string) {
 		startRedis(t, sentinels[i], sentinel, "--sentinel")
 		lines = changed(t, lines, fmt.Sprintf("10.0.0.%d:26379", i+1), "127.0.0.1:"+sentinels[i])
 	}
+
 	dir := withRedlock(t)
 	write(t, dir+"/redlock.password", "SERVER-PASSWORD\n")
 	write(t, dir+"/redlock.sentinel-password", "SENTINEL-PASSWORD\n")

@@ -17,6 +17,7 @@ func TestComposeFileForTests(t *testing.T) {
 	testmain.NeedProgram(t, "docker-compose")
 	self, err := os.Executable()
 	require.NoError(t, err)
+
 	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page(t, "docs/testing.md"))
 	require.NotNil(t, file)
 	dir := t.TempDir()
@@ -25,6 +26,7 @@ func TestComposeFileForTests(t *testing.T) {
 		"my-service", localImage+"\n    volumes: ['"+self+":/redlock:ro']\n    entrypoint: [/redlock, --node-timeout, 2s]",
 		"environment:", "environment:\n      REDLOCK_TEST_MAIN: 1\n      GORACE: atexit_sleep_ms=0"))
 	atEnd(t, own+"cd "+dir+" && docker-compose down -v -t 0")
+
 	out := sh(t, dir, dir, own+`set -e
 docker-compose run --rm -T app run --wait 0s job -- sh -c 'echo new'
 docker-compose exec -T redis redis-cli flushall

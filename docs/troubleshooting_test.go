@@ -83,6 +83,7 @@ func logMessages(file *ast.File) (messages []string) {
 		method, ok := call.Fun.(*ast.SelectorExpr)
 		return ok && slices.Contains([]string{"Warn", "WarnContext", "Error", "ErrorContext"}, method.Sel.Name)
 	}
+
 	for _, decl := range file.Decls {
 		if !slices.ContainsFunc(slices.Collect(ast.Preorder(decl)), logs) {
 			continue

@@ -27,6 +27,7 @@ func TestOnlyATestProgramThatEndsWellPasses(t *testing.T) {
 			t.Parallel()
 			program := filepath.Join(t.TempDir(), "p.test")
 			testmain.WriteProgram(t, program, "#!/bin/sh\n"+c.lines+"\n")
+
 			var out bytes.Buffer
 			all := newReport(&out, io.Discard, nil)
 			job{&testPackage{path: "p"}, []string{"TestA"}}.run(all, program, nil)

@@ -158,13 +158,16 @@ func TestWaitAndLeaseAreSeparate(t *testing.T) {
 		busy, err := lockers[0].Acquire(t.Context(), "product:poster")
 		require.NoError(t, err)
 		impatient := shop.Locked(lockers[1], perProduct, redlock.WithWait(time.Second), redlock.WithTTL(500*time.Millisecond))
+
 		start := time.Now()
 		_, err = impatient(t.Context(), Order{Product: "poster"})
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.InDelta(t, 1, time.Since(start).Seconds(), 0.05, "it waited for the wait, not for the lease")
+
 		require.NoError(t, busy.Release(t.Context()))
 		_, err = impatient(t.Context(), Order{Product: "poster"})
 		require.NoError(t, err, "three seconds of work under a lease of half a second: it is renewed")
+
 		held, err := lockers[0].Acquire(t.Context(), "product:poster")
 		require.NoError(t, err)
 		time.AfterFunc(time.Minute, func() { _ = held.Release(context.Background()) })

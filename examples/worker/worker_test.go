@@ -161,12 +161,14 @@ func deploy(tb testing.TB, roundTrip, ttl time.Duration) deployment {
 		p.Set(faultproxy.Fault{DelayUp: roundTrip / 2, DelayDown: roundTrip / 2})
 		d.nodes, addrs = append(d.nodes, p), append(addrs, p.Addr())
 	}
+
 	nodes, err := redlock.ParseNodes(addrs...)
 	require.NoError(tb, err)
 	d.operator, err = redlock.New(nodes, redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = d.operator.Close() })
 	require.NoError(tb, d.operator.Init(tb.Context()))
+
 	d.env = []string{
 		"DATA=redis://" + servers[0].Addr(), "REDLOCK_NODES=" + strings.Join(addrs, ","), "REDLOCK_NODE_TIMEOUT=2s",
 		"REDLOCK_TTL=" + ttl.String(), "REDLOCK_MAX_TTL=" + ttl.String(),

@@ -70,14 +70,16 @@ func TestRestoreBringsBackACopy(t *testing.T) {
 	b.Delete("old")
 	b.advance(20 * time.Second)
 	before := b.hello()
+
 	for range 2 { // a copy can be used again
 		repl := b.Replid()
 		b.Restore(snap)
 		require.NotEqual(t, repl, b.Replid())
-		b.stands("old", "a", 40_000)
+		b.stands("old", "a", 40_000) // the minute less the 20 s that have passed, in milliseconds
 		b.absent("new")
 		b.Flush()
 	}
+
 	after := b.hello()
 	require.Equal(t, before.Facts, after.Facts) // also the session and the run_id
 	require.True(t, after.Master)
@@ -110,7 +112,7 @@ func TestRefusals(t *testing.T) {
 	require.Equal(t, oom, b.do(acquire("k", "a", time.Second)).Err)
 	b.Refuse(backend.Acquire, nil)
 	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code)
-	require.Error(t, b.do(backend.Call{Op: backend.Members}).Err, "it is no Cluster")
+	require.ErrorContains(t, b.do(backend.Call{Op: backend.Members}).Err, "unknown command", "it is no Cluster")
 	require.Equal(t, 7, b.Commands())
 }
 

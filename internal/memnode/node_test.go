@@ -139,6 +139,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	b.Put("quarantine", "1", 3*time.Second)
 	b.advance(42 * time.Second)
 	b.Put("quarantine", "1", 3*time.Second)
+
 	r := b.hello()
 	require.Equal(t, "s1", r.Seal)
 	require.True(t, r.Quarantined)
@@ -146,6 +147,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	require.True(t, r.Master)
 	require.Equal(t, b.Replid(), r.Replid)
 	require.Regexp(t, "^[0-9a-f]{40}$", r.Replid)
+
 	f := r.Facts
 	require.Regexp(t, "^[0-9a-f]{40}$", f.RunID)
 	require.NotEqual(t, r.Replid, f.RunID)

@@ -99,6 +99,8 @@ func TestSealAndCheck(t *testing.T) {
 	b := newBench(t)
 	c := backend.Call{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}}
 	require.Equal(t, backend.Reply{Code: backend.Other}, b.do(c)) // only looks
+
+	// The seal is written only if the node has the one that the call expects, at first none.
 	c.Value = "s1"
 	require.Equal(t, backend.Reply{Code: backend.OK, Seal: "s1"}, b.do(c))
 	c.Value, c.TTL = "s2", time.Second
@@ -106,11 +108,16 @@ func TestSealAndCheck(t *testing.T) {
 	c.Expect = "s1"
 	quarantined := backend.Reply{Code: backend.OK, Seal: "s2", Quarantined: true, QuarantineTTL: time.Second}
 	require.Equal(t, quarantined, b.do(c))
+
+	// Writing the same seal again starts a new quarantine.
 	b.advance(time.Minute)
 	c.Expect = "s2"
 	require.Equal(t, quarantined, b.do(c))
+
 	check := backend.Call{Op: backend.Check, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}}
 	require.Equal(t, backend.Reply{Code: backend.OK, Seal: "s2", Quarantined: true, Master: true, Replid: b.Replid()}, b.do(check))
+
+	// Keys of another type count as absent.
 	b.PutList("seal")
 	b.PutList("quarantine")
 	require.Equal(t, backend.Reply{Code: backend.OK, Master: true, Replid: b.Replid()}, b.do(check))

@@ -37,12 +37,14 @@ func TestAWriteThatSwallowsAnError(t *testing.T) {
 	on(t, isolations(t), func(t *testing.T, d database) {
 		g := openGated(t, d)
 		require.NoError(t, g.Write(t.Context(), "a", 35, "old"))
+
 		err := g.gate.Do(t.Context(), "a", 36, func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO nowhere VALUES (1)")
 			require.Error(t, err)
 			_, _ = tx.ExecContext(ctx, g.write, "a", "new")
 			return nil
 		})
+
 		if d.driver == "pgx" { // undoes all
 			require.Error(t, err)
 			require.Equal(t, "old", g.value(t, "a"))
@@ -135,6 +137,7 @@ func (g *gated) deadlock(t *testing.T) <-chan error {
 		_, err = tx.ExecContext(t.Context(), s)
 		require.NoError(t, err)
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		_, err := tx.ExecContext(t.Context(), "UPDATE data SET value = 'heavy' WHERE name = 'x'")

@@ -74,6 +74,7 @@ func playOn(t *testing.T, path string, first, n int, flags ...string) (broken st
 	if *playFlags != "" {
 		t.Logf("%s", out)
 	}
+
 	if err == nil {
 		return "", 0, string(out)
 	}
@@ -118,6 +119,7 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 		cases = append(cases, c.m)
 	}
 	require.ElementsMatch(t, slices.DeleteFunc(all, func(m mutant.Mutant) bool { return !m.IsRace() }), cases, "every race needs a case")
+
 	switches, err := mutant.Overlay("../..", t.TempDir())
 	require.NoError(t, err)
 	path := buildPlayer(t, switches)
@@ -128,6 +130,7 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 			t.Logf("seed %d: %s", seed, broken)
 		})
 	}
+
 	testStormsCatchMutants(t, path)
 }
 

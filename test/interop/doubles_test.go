@@ -120,14 +120,17 @@ func TestDoublesLockAndWakeWaiters(t *testing.T) {
 		d.password, d.db = "secret", 3
 		d.RequireAuth(d.password)
 		a, b := d.inTestMode(nodes(), redlock.WithFencing()), d.inTestMode(nodes())
+
 		lease := d.must(a.TryAcquire(d.ctx, "job", redlock.WithTTL(time.Hour)))
 		d.isHeld(b.TryAcquire(d.ctx, "job"))
+
 		waited := make(chan error)
 		go func() { waited <- b.Do(d.ctx, "job", nothing) }()
 		d.awaitWaiters(a, 1)
 		require.NoError(t, lease.Extend(d.ctx, time.Hour))
 		require.NoError(t, lease.Release(d.ctx))
 		require.NoError(t, <-waited)
+
 		require.NoError(t, a.Init(d.ctx))
 		require.NoError(t, a.Health(d.ctx).Err())
 		for _, report := range a.Check(d.ctx) {
@@ -200,6 +203,7 @@ func TestDoublesCloseInAnyOrder(t *testing.T) {
 				l := d.inTestMode(nodes(d), discard)
 				_, err := l.TryAcquire(d.ctx, "job")
 				require.NoError(t, err)
+
 				if round%2 == 0 {
 					require.NoError(t, l.Close())
 				}

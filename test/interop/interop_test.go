@@ -47,6 +47,7 @@ func newBoth(t *testing.T, n int) *both {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
 	b.theirs = redsync.New(pools...)
+
 	l, err := redlock.New(nodes, redlock.WithKeyPrefix(""), redlock.WithTTL(expiry), redlock.WithNodeTimeout(time.Second))
 	if err != nil {
 		t.Fatal(err)

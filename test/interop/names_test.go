@@ -97,17 +97,20 @@ func TestOldAndNewNamesExcludeEachOther(t *testing.T) {
 		rs := ourredsync.New(pools...)
 		defer rs.Close()
 		moved, old := rs.NewMutex("job"), b.mutex("job")
+
 		require.NoError(t, old.Lock())
 		var taken *ourredsync.ErrTaken
 		require.ErrorAs(t, moved.TryLock(), &taken)
 		ok, err := old.Unlock()
 		require.NoError(t, err)
 		require.True(t, ok)
+
 		require.NoError(t, moved.Lock())
 		require.Error(t, old.TryLock())
 		ok, err = moved.Unlock()
 		require.NoError(t, err)
 		require.True(t, ok)
+
 		require.NoError(t, old.Lock())
 		_, err = old.Unlock()
 		require.NoError(t, err)

@@ -50,13 +50,16 @@ func TestSomeSeedsLoseAnUpdateUnlessAMutexIsHeld(t *testing.T) {
 		}))
 		return seen
 	}
+
 	require.Equal(t, map[int]bool{1: true, 2: true}, sums(func(add func()) { add() }))
+
 	var mu Mutex
 	require.Equal(t, map[int]bool{2: true}, sums(func(add func()) {
 		mu.Lock()
 		defer mu.Unlock()
 		add()
 	}))
+
 	require.Panics(t, mu.Unlock)
 }
 

@@ -108,11 +108,13 @@ func TestFingerprintsTellStatesApart(t *testing.T) {
 			{table: map[string]int{"a": 1, "b": 2, "c": 3}}, {table: map[string]int{"a": 2, "b": 1, "c": 3}},
 		}
 	}
+
 	var w walker
 	for i, a := range states() {
 		for j, b := range states() {
 			require.Equal(t, i == j, w.fingerprint(a) == w.fingerprint(b), "%+v and %+v", a, b)
 		}
 	}
+
 	require.Panics(t, func() { w.fingerprint(&struct{ f func() }{func() {}}) }, "a closure may hide state")
 }

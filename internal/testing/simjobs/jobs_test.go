@@ -101,14 +101,16 @@ func TestWithdrawalKeepsAnUnseenRun(t *testing.T) {
 			return p.Do(ctx, name, func(context.Context) error { return nil }, tick, redlock.WithWait(0))
 		}
 		require.NoError(w.t, slow.Do(w.t.Context(), "warm", func(context.Context) error { return nil }))
+
 		var first error
 		slow.arm(&trap{fault: paused, requests: 3, lasts: 50 * time.Millisecond, sprung: func() {
 			slow.arm(&trap{fault: cancelled, atWrite: true, sprung: cancel})
 			w.tasks.Go(func() { first = do(w.t.Context(), other) })
 		}})
-		require.Error(w.t, do(ctx, slow))
+		require.ErrorIs(w.t, do(ctx, slow), context.Canceled)
 		w.tasks.Wait()
 		require.NoError(w.t, first)
+
 		time.Sleep(2 * ttl)
 		synctest.Wait()
 		require.ErrorIs(w.t, do(w.t.Context(), other), redlock.ErrDone)

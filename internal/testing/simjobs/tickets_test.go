@@ -39,6 +39,7 @@ func TestPausedRedeemIsNoDuplicate(t *testing.T) {
 		require.NoError(w.t, err)
 		text, err := lease.Ticket(w.t.Context(), time.Hour)
 		require.NoError(w.t, err)
+
 		for _, n := range w.nodes {
 			n.Delay(5 * time.Millisecond) // so that all nodes have run the take when the pause begins
 		}
@@ -51,6 +52,7 @@ func TestPausedRedeemIsNoDuplicate(t *testing.T) {
 			}
 		})
 		_, err = p.Redeem(w.t.Context(), text)
+
 		var over *redlock.TicketError
 		require.ErrorAs(w.t, err, &over)
 		require.False(w.t, over.Used)

@@ -1,6 +1,7 @@
 package instrument
 
 import (
+	"go/scanner"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,8 +86,9 @@ func (s *s) recordBacking() {}
 func TestPackageRefuses(t *testing.T) {
 	_, err := instrument(t, "package a\n\nfunc f(n int) { go f(n) }\n")
 	require.ErrorContains(t, err, "function literal")
+
 	_, err = instrument(t, "package a\n\nfunc f( {\n")
-	require.Error(t, err)
+	require.ErrorAs(t, err, new(scanner.ErrorList))
 }
 
 // A map that is left in its random order makes two runs of one seed differ.

@@ -130,6 +130,7 @@ func (w *world) settles(p *process, apply func() error) {
 	defer w.calling("the last Acquire")()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*long)
 	defer cancel()
+
 	var refusal error
 	for {
 		lease, err := p.l.Acquire(ctx, "a")

@@ -59,6 +59,7 @@ func (s *storm) checkReleasedLocksAreFree() {
 	if s.workload.tickets {
 		return // a ticket that nobody redeems keeps its keys
 	}
+
 	interleave.Sleep(node.DeposedFor + stormTTL)
 	for _, key := range s.nodes[0].Keys() {
 		for _, token := range holders(s.nodes[0], key) {
@@ -67,6 +68,7 @@ func (s *storm) checkReleasedLocksAreFree() {
 			}
 		}
 	}
+
 	patience := groupQuarantine + failoverTTL
 	lease, err := s.processes[0].l.Acquire(context.Background(), contested, redlock.WithWait(patience))
 	if err != nil {
@@ -90,6 +92,7 @@ func (s *storm) isolateMaster() {
 	interleave.Sleep(s.upTo(stormTTL))
 	replicated := g.servers[0].Snapshot()
 	interleave.Sleep(s.upTo(stormTTL >> s.rand.IntN(8)))
+
 	g.servers[0].Cut(true)
 	partition := groupQuarantine + s.upTo(2*stormTTL)
 	for _, v := range g.views {
@@ -104,6 +107,7 @@ func (s *storm) isolateMaster() {
 	if g.stopsAlone {
 		interleave.AfterFunc(node.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0]) })
 	}
+
 	g.promote(replicated)
 	interleave.Sleep(partition)
 	g.depose()
@@ -146,6 +150,7 @@ func (s *storm) switchTwice() {
 	if s.rand.IntN(2) == 0 {
 		g.servers[1].StepClock(s.upTo(ahead))
 	}
+
 	for range 2 {
 		interleave.Sleep(s.upTo(2 * stormTTL))
 		replicated := g.servers[g.master].Snapshot()

@@ -58,6 +58,7 @@ func (w *world) live(p *process) {
 	for range 2 + w.rand.IntN(2) {
 		w.all.Go(p.caller)
 	}
+
 	longest := trouble
 	if *brief {
 		longest /= 20
@@ -132,10 +133,12 @@ func (p *process) caller() {
 		if *allKinds {
 			kind = wish(p.w.rand.IntN(int(wishes)))
 		}
+
 		lease, err := p.acquire(name, kind)
 		if errors.Is(err, redlock.ErrClosed) {
 			return
 		}
+
 		pause := ttl / 10
 		if lease != nil {
 			p.hold(lease, kind == readLock)
@@ -152,6 +155,7 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 	defer func() { _ = recover() }() // as a server does around its handlers
 	ctx, cancel := context.WithTimeout(context.Background(), w.upTo(10*ttl))
 	defer cancel()
+
 	var opts []redlock.LockOption
 	if w.rand.IntN(4) == 0 && kind <= askedLock {
 		opts = append(opts, redlock.WithFair())
@@ -162,6 +166,7 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 	if p.kind != plain && w.rand.IntN(3) == 0 {
 		opts = append(opts, redlock.WithBackoff(p.backoff))
 	}
+
 	if len(w.tickets[name]) > 0 && w.rand.IntN(2) == 0 {
 		return p.redeem(ctx, w.drawTicket(name))
 	}

@@ -189,6 +189,7 @@ func (w *world) faults() {
 		if w.calm {
 			return
 		}
+
 		last := w.upTo(2 * ttl)
 		switch w.rand.IntN(5) {
 		case 0:
@@ -236,6 +237,7 @@ func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
 	if !w.changed.IsZero() && p.set != w.is && p.began.After(w.changed) {
 		w.violated("process %d has %s by a setting that is not in force", p.id, name)
 	}
+
 	g := &grant{p: p, name: name, reads: reads, lease: lease, ctx: lease.Context(), since: time.Now()}
 	for _, o := range slices.Clone(w.held) { // others may run at every look, and give up
 		// In this order: the new one stood before, too, if it still does.
@@ -246,6 +248,7 @@ func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
 	if w.storm != nil {
 		w.storm.checkWasBacked(g)
 	}
+
 	w.grants++
 	w.held = append(w.held, g)
 	go func() {
