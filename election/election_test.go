@@ -49,10 +49,12 @@ func TestAPreferredLeaderGetsNoWarning(t *testing.T) {
 func TestOneLeadsAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := redlocktest.NewLocker(t, 3)
+		const candidates = 5
 		var leading atomic.Int32
 		var terms []redlock.Fence // guarded by the election
+
 		var wg sync.WaitGroup
-		for range 5 {
+		for range candidates {
 			e := election.New(nodes.NewLocker(t), "boss")
 			wg.Go(func() {
 				err := e.Run(t.Context(), func(_ context.Context, term election.Term) error {
@@ -60,7 +62,7 @@ func TestOneLeadsAtATime(t *testing.T) {
 						t.Error("two leaders")
 					}
 					terms = append(terms, term.Fence)
-					time.Sleep(15 * time.Second)
+					time.Sleep(15 * time.Second) // longer than the TTL, so the term needs renewals
 					leading.Add(-1)
 					return nil
 				})
@@ -70,7 +72,8 @@ func TestOneLeadsAtATime(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		require.Len(t, terms, 5)
+
+		require.Len(t, terms, candidates)
 		require.IsIncreasing(t, terms)
 	})
 }
@@ -85,21 +88,25 @@ func TestALostTermIsFollowedByAnother(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, nodes := redlocktest.NewLocker(t, 3, quiet())
 				var terms []redlock.Fence
+
 				err := election.New(l, "boss").Run(t.Context(), func(ctx context.Context, term election.Term) error {
 					terms = append(terms, term.Fence)
 					if len(terms) == 2 {
 						return nil
 					}
+
 					lease, _ := redlock.FromContext(ctx)
 					nodes.At(0).Hang()
 					nodes.At(1).Hang()
 					<-ctx.Done()
 					require.True(t, time.Now().Before(lease.Until()))
 					require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
+
 					nodes.At(0).Resume()
 					nodes.At(1).Resume()
 					return says(ctx)
 				})
+
 				require.NoError(t, err)
 				require.Len(t, terms, 2)
 				require.IsIncreasing(t, terms)
@@ -108,7 +115,8 @@ func TestALostTermIsFollowedByAnother(t *testing.T) {
 	}
 }
 
-func TestWhatEndsRun(t *testing.T) {
+// Each step ends Run in another way.
+func TestRun_ReturnsWhatEndedIt(t *testing.T) {
 	broken := errors.New("broken")
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
@@ -145,6 +153,7 @@ func TestWhatEndsRun(t *testing.T) {
 		require.PanicsWithValue(t, "lead", func() {
 			_ = e.Run(t.Context(), func(context.Context, election.Term) error { panic("lead") })
 		})
+
 		require.ErrorIs(t, election.New(l, "").Run(t.Context(), until), redlock.ErrConfig)
 		require.ErrorIs(t, e.Run(t.Context(), nil), redlock.ErrConfig)
 
@@ -158,11 +167,13 @@ func TestWhatEndsRun(t *testing.T) {
 
 // An outage ends the leases of a process one after the other. Whichever is first, the
 // candidate stays.
-func TestAnOutageThatEndsALockInsideFirst(t *testing.T) {
+func TestRun_CampaignsAgainIfAnOutageEndsAnInnerLockFirst(t *testing.T) {
 	for second := range 10 {
 		synctest.Test(t, func(t *testing.T) {
 			l, nodes := redlocktest.NewLocker(t, 3)
 			terms := 0
+
+			// The inner lease begins 2 s after the term's, so the start of the outage decides which of them is lost first.
 			outage := time.AfterFunc(time.Duration(3+second)*time.Second, func() {
 				for i := range 3 {
 					nodes.At(i).Kill()
@@ -173,6 +184,7 @@ func TestAnOutageThatEndsALockInsideFirst(t *testing.T) {
 				}
 			})
 			defer outage.Stop()
+
 			err := election.New(l, "boss").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
 				if terms++; terms == 2 {
 					return election.ErrDone
@@ -180,6 +192,7 @@ func TestAnOutageThatEndsALockInsideFirst(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				return l.Do(ctx, "inner", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 			})
+
 			require.NoError(t, err, "an outage after %d s", 3+second)
 			require.Equal(t, 2, terms)
 		})
@@ -193,6 +206,7 @@ func TestAQuorumWaitHidesNoOutageFromTheElection(t *testing.T) {
 			nodes.At(0).Hang()
 			time.AfterFunc(5*time.Second, nodes.At(0).Resume)
 		}
+
 		stall()
 		began, waited, terms := time.Now(), time.Hour, 0
 		e := election.New(l, "boss").WhenWaiting(func() { waited = time.Since(began) })
@@ -202,6 +216,7 @@ func TestAQuorumWaitHidesNoOutageFromTheElection(t *testing.T) {
 			}
 			return l.Do(ctx, "inner", func(ctx context.Context) error { stall(); <-ctx.Done(); return ctx.Err() }, redlock.WithTTL(2*time.Second))
 		}))
+
 		require.Less(t, waited, 3*time.Second)
 	})
 }
@@ -212,12 +227,14 @@ func TestMaxHoldEndsATerm(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3)
 		terms := 0
 		start := time.Now()
+
 		err := election.New(l, "boss", redlock.WithMaxHold(time.Minute)).Run(t.Context(), func(ctx context.Context, term election.Term) error {
 			if terms++; terms == 4 {
 				return nil
 			}
 			return until(ctx, term)
 		})
+
 		require.NoError(t, err)
 		require.InDelta(t, 3*time.Minute, time.Since(start), float64(time.Minute))
 	})
@@ -253,6 +270,7 @@ func TestLeaderAndWatch(t *testing.T) {
 				cancel()
 			}
 		}
+
 		var labels []string
 		for _, s := range seen {
 			labels = append(labels, s.Label)
@@ -270,11 +288,12 @@ func TestLeaderAndWatch(t *testing.T) {
 }
 
 // A leader that is asked for the lead stands down when it likes, and leads again later.
-func TestLeaderStandsDown(t *testing.T) {
+func TestErrYield_LetsThePreferredCandidateLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := redlocktest.NewLocker(t, 3)
 		var terms []string // guarded by the election
 		var all sync.WaitGroup
+
 		run := func(who string, lead func(context.Context, election.Term) error, opts ...redlock.LockOption) {
 			all.Go(func() {
 				err := election.New(nodes.NewLocker(t), "boss", opts...).Run(t.Context(), func(ctx context.Context, term election.Term) error {
@@ -287,6 +306,8 @@ func TestLeaderStandsDown(t *testing.T) {
 			})
 			time.Sleep(time.Second)
 		}
+
+		// The first leader yields when it is asked. The preferred candidate comes last, and still leads next.
 		run("usual", func(ctx context.Context, _ election.Term) error {
 			if len(terms) > 1 {
 				return election.ErrDone
@@ -298,13 +319,14 @@ func TestLeaderStandsDown(t *testing.T) {
 		run("other", func(context.Context, election.Term) error { return nil })
 		run("preferred", func(context.Context, election.Term) error { return nil }, redlock.WithAsking(), redlock.WithFair())
 		all.Wait()
+
 		require.Len(t, terms, 4)
 		require.Equal(t, []string{"usual", "preferred"}, terms[:2])
 	})
 }
 
 // A leader that stands down as its service is told to stop ends as any other does then.
-func TestLeaderStandsDownAtTheEnd(t *testing.T) {
+func TestErrYield_ReturnsTheErrorOfACancelledContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locker, _ := redlocktest.NewLocker(t, 3)
 		ctx, stop := context.WithCancel(t.Context())
@@ -320,41 +342,48 @@ func TestLeaderStandsDownAtTheEnd(t *testing.T) {
 // Shutdown alone ends a campaign, whatever lead makes of its context, and the successor leads at once.
 func TestShutdownEndsTheTermAndTheCampaign(t *testing.T) {
 	own := errors.New("the last write failed")
-	for _, c := range []struct {
+	for name, c := range map[string]struct {
 		result func(context.Context) error
 		want   error
 	}{
-		{func(context.Context) error { return nil }, redlock.ErrClosed},
-		{context.Context.Err, redlock.ErrClosed},
-		{context.Cause, redlock.ErrClosed},
-		{func(context.Context) error { return own }, own},
+		"nil":                 {func(context.Context) error { return nil }, redlock.ErrClosed},
+		"the context's error": {context.Context.Err, redlock.ErrClosed},
+		"the context's cause": {context.Cause, redlock.ErrClosed},
+		"an error of its own": {func(context.Context) error { return own }, own},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			old, nodes := redlocktest.NewLocker(t, 3)
-			ended := make(chan error, 2)
-			go func() {
-				ended <- election.New(old, "x").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
-					<-ctx.Done()
-					time.Sleep(time.Second)
-					return c.result(ctx)
-				})
-			}()
-			time.Sleep(time.Second)
-			var led time.Time
-			next := nodes.NewLocker(t)
-			go func() {
-				ended <- election.New(next, "x").Run(t.Context(), func(context.Context, election.Term) error {
-					led = time.Now()
-					time.Sleep(time.Second)
-					return election.ErrDone
-				})
-			}()
-			time.Sleep(time.Second)
-			began := time.Now()
-			require.NoError(t, old.Shutdown(t.Context()))
-			require.ErrorIs(t, <-ended, c.want)
-			require.NoError(t, <-ended)
-			require.Equal(t, time.Second, led.Sub(began))
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				old, nodes := redlocktest.NewLocker(t, 3)
+				ended := make(chan error, 2)
+
+				// The old leader needs a second to stop.
+				go func() {
+					ended <- election.New(old, "x").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
+						<-ctx.Done()
+						time.Sleep(time.Second)
+						return c.result(ctx)
+					})
+				}()
+				time.Sleep(time.Second)
+
+				// Its successor is already waiting when the shutdown begins.
+				var led time.Time
+				next := nodes.NewLocker(t)
+				go func() {
+					ended <- election.New(next, "x").Run(t.Context(), func(context.Context, election.Term) error {
+						led = time.Now()
+						time.Sleep(time.Second)
+						return election.ErrDone
+					})
+				}()
+				time.Sleep(time.Second)
+
+				began := time.Now()
+				require.NoError(t, old.Shutdown(t.Context()))
+				require.ErrorIs(t, <-ended, c.want)
+				require.NoError(t, <-ended)
+				require.Equal(t, time.Second, led.Sub(began), "the time that the old leader needs to stop")
+			})
 		})
 	}
 }

@@ -119,6 +119,7 @@ func ExampleElection_Run_command() {
 				case err == nil:
 					return election.ErrDone // this process need not lead again
 				}
+
 				slog.Warn("trying again in 5 s", "error", err)
 				select {
 				case <-time.After(5 * time.Second):
@@ -127,6 +128,7 @@ func ExampleElection_Run_command() {
 			}
 		})
 	}
+
 	locker := newLocker()
 	defer locker.Close()
 	ctx, cancel := context.WithCancel(context.Background())

@@ -26,6 +26,7 @@ func TestElectionsUnderTheFaultsOfChaos(t *testing.T) {
 		Dir: filepath.Join(os.TempDir(), "redlock-election-failed"),
 	})
 	require.NoError(t, err)
+
 	require.Equal(t, chaos.Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
 	require.Positive(t, out.Losses, "faults ended terms")
 	require.Equal(t, out.Grants, out.Fenced, "each term has a number")

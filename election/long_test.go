@@ -21,6 +21,8 @@ func TestALongTermSurvivesARollingRestartAndOutlastsItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3, quiet())
 		rival := election.New(nodes.NewLocker(t, quiet()), "boss")
+
+		// Each node restarts empty, and the rival campaigns until that node's quarantine is over.
 		err := election.New(l, "boss", redlock.WithTTL(longTTL)).Run(t.Context(), func(ctx context.Context, _ election.Term) error {
 			for i := range nodes.Len() {
 				synctest.Wait()
@@ -33,6 +35,8 @@ func TestALongTermSurvivesARollingRestartAndOutlastsItsLeader(t *testing.T) {
 			return l.Close()
 		})
 		require.ErrorIs(t, err, redlock.ErrClosed)
+
+		// The leader's keys stay after its Close, as after a crash.
 		crashed := time.Now()
 		require.NoError(t, rival.Run(t.Context(), resign))
 		require.WithinDuration(t, crashed.Add(longTTL), time.Now(), 4*time.Second)
@@ -45,6 +49,7 @@ func TestALongTermThatAnOutageEndedIsReleased(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1, quiet())
 		const outage = 30 * time.Second
 		began, terms := time.Now(), 0
+
 		require.NoError(t, election.New(l, "boss", redlock.WithTTL(longTTL)).Run(t.Context(), func(ctx context.Context, _ election.Term) error {
 			if terms++; terms == 1 {
 				nodes.At(0).Hang()
@@ -54,6 +59,7 @@ func TestALongTermThatAnOutageEndedIsReleased(t *testing.T) {
 			}
 			return nil
 		}))
+
 		require.WithinRange(t, time.Now(), began.Add(outage), began.Add(outage+5*time.Second))
 	})
 }

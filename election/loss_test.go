@@ -23,7 +23,7 @@ func quiet() redlock.Option { return redlock.WithLogger(slog.New(slog.DiscardHan
 
 // An outage ends the term, and with it what else lead has on the same nodes. What lead says
 // of that does not take the candidate out of the election.
-func TestWhatAnOutageEndsIsNoReasonToLeave(t *testing.T) {
+func TestRun_CampaignsAgainAfterErrorsThatAnOutageCaused(t *testing.T) {
 	windUp := func() { time.Sleep(10 * time.Second) }
 	for name, inside := range map[string]func(l *redlock.Locker) func(context.Context) error{
 		"a lock, and the context's error": func(l *redlock.Locker) func(context.Context) error {
@@ -55,11 +55,13 @@ func TestWhatAnOutageEndsIsNoReasonToLeave(t *testing.T) {
 				var ended []error
 				e := election.New(l, "boss")
 				e.Notify(func(err error) { ended = append(ended, err) })
+
 				terms := 0
 				require.NoError(t, e.Run(t.Context(), func(ctx context.Context, _ election.Term) error {
 					if terms++; terms == 2 {
 						return nil
 					}
+
 					nodes.At(0).Hang()
 					nodes.At(1).Hang()
 					err := inside(l)(ctx)
@@ -67,11 +69,12 @@ func TestWhatAnOutageEndsIsNoReasonToLeave(t *testing.T) {
 					nodes.At(1).Resume()
 					return err
 				}))
+
 				require.Equal(t, 2, terms)
 				require.Len(t, ended, 1)
+
 				var lost *redlock.LostError
-				ok := errors.As(ended[0], &lost)
-				require.True(t, ok)
+				require.ErrorAs(t, ended[0], &lost)
 				require.Equal(t, []string{"boss"}, lost.Names)
 				require.Equal(t, redlock.LostNoQuorum, lost.Reason)
 			})
@@ -80,7 +83,7 @@ func TestWhatAnOutageEndsIsNoReasonToLeave(t *testing.T) {
 }
 
 // A command that the end of the term has killed says so, and that is all.
-func TestACommandThatTheTermEnded(t *testing.T) {
+func TestRun_CampaignsAgainAfterTheLossKilledACommand(t *testing.T) {
 	l, nodes := redlocktest.NewLocker(t, 3, quiet(), redlock.WithTTL(300*time.Millisecond))
 	terms := 0
 	require.NoError(t, election.New(l, "boss").Run(t.Context(), func(ctx context.Context, _ election.Term) error {
@@ -95,7 +98,7 @@ func TestACommandThatTheTermEnded(t *testing.T) {
 }
 
 // The loss of a lock of the same name elsewhere is lead's own error.
-func TestTheSameNameElsewhere(t *testing.T) {
+func TestRun_ReturnsTheLossOfTheSameNameOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3)
 		far, nodes := redlocktest.NewLocker(t, 3)
@@ -116,40 +119,48 @@ func TestTheSameNameElsewhere(t *testing.T) {
 }
 
 // Work that is done is not done again, although the term was over when it was.
-func TestDoneIsDone(t *testing.T) {
+func TestRun_DoesNotRepeatFinishedWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3, quiet())
 		runs := 0
 		e := election.New(l, "boss", redlock.WithMaxHold(time.Minute))
+
+		// The lock is lost unnoticed, and lead returns nil.
 		err := e.Run(t.Context(), func(ctx context.Context, _ election.Term) error {
 			runs++
 			lease, _ := redlock.FromContext(ctx)
 			return nodes.NewLocker(t).Break(ctx, "boss", lease.Token()) // which nobody has noticed yet
 		})
 		require.ErrorIs(t, err, redlock.ErrLost, "it may have overlapped with another leader's")
+
+		// The term exceeds its max hold before lead returns ErrDone.
 		err = e.Run(t.Context(), func(context.Context, election.Term) error {
 			runs++
 			time.Sleep(time.Minute + time.Millisecond)
 			return election.ErrDone
 		})
 		require.ErrorIs(t, err, redlock.ErrLost)
+
+		// ErrDone in a valid term is a success.
 		require.NoError(t, e.Run(t.Context(), func(context.Context, election.Term) error {
 			runs++
 			return election.ErrDone
 		}))
+
 		ctx, cancel := context.WithCancel(t.Context())
 		require.NoError(t, e.Run(ctx, func(context.Context, election.Term) error {
 			runs++
 			cancel()
 			return election.ErrDone
 		}), "also where the caller has had enough")
-		require.Equal(t, 4, runs)
+
+		require.Equal(t, 4, runs, "one for each Run")
 	})
 }
 
 // A deployment that is set up badly for some minutes keeps its candidates; one that is so from
 // the beginning tells them.
-func TestABadSettingForAWhile(t *testing.T) {
+func TestRun_OutlastsATemporaryMisconfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mems []*memnode.Node
 		for i := range 3 {
@@ -171,6 +182,8 @@ func TestABadSettingForAWhile(t *testing.T) {
 			}
 		}
 		require.NoError(t, locker().Init(t.Context()))
+
+		// Three candidates campaign until the end of the test.
 		ctx, cancel := context.WithCancel(t.Context())
 		var candidates sync.WaitGroup
 		var mu sync.Mutex
@@ -191,21 +204,26 @@ func TestABadSettingForAWhile(t *testing.T) {
 			})
 		}
 		time.Sleep(10 * time.Second)
+
+		// The nodes refuse every request for three minutes.
 		refuse(errors.New("NOAUTH Authentication required"))
 		time.Sleep(3 * time.Minute)
 		require.ErrorIs(t, election.New(locker(), "boss").Run(ctx, until), redlock.ErrConfig, "who comes now")
+
+		// Once the nodes are fixed, one of the same candidates leads.
 		refuse(nil)
 		time.Sleep(time.Minute)
 		leader, err := election.New(locker(), "boss").Leader(ctx)
 		require.NoError(t, err)
 		require.NotEmpty(t, leader.ID)
+
 		cancel()
 		candidates.Wait()
 		require.ErrorContains(t, told, "password")
 	})
 }
 
-func TestNoLeaderInsideALeader(t *testing.T) {
+func TestRun_RefusesALeadersOwnContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3)
 		e := election.New(l, "boss", redlock.WithReentry())
@@ -217,12 +235,13 @@ func TestNoLeaderInsideALeader(t *testing.T) {
 }
 
 // A leader that crashes is followed within its TTL and 2 seconds.
-func TestSomebodyLeadsAgain(t *testing.T) {
+func TestRun_TakesOverSoonAfterACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3, quiet()) // it warns of leases that are left
 		for range 20 {
 			_, err := l.Acquire(t.Context(), "boss", redlock.WithoutRenewal()) // what a crash leaves
 			require.NoError(t, err)
+
 			start := time.Now()
 			var candidates sync.WaitGroup
 			var led time.Duration
@@ -239,7 +258,8 @@ func TestSomebodyLeadsAgain(t *testing.T) {
 			}
 			candidates.Wait()
 			cancel()
-			require.Less(t, led, 12*time.Second)
+
+			require.Less(t, led, 12*time.Second, "the default TTL and 2 s")
 		}
 	})
 }

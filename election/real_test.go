@@ -25,6 +25,7 @@ func TestFailoverOnRealServers(t *testing.T) {
 		t.Cleanup(func() { _ = s.Close() })
 		urls = append(urls, s.Addr())
 	}
+
 	client := func() *redlock.Locker {
 		nodes, err := redlock.ParseNodes(urls...)
 		require.NoError(t, err)
@@ -51,6 +52,7 @@ func TestFailoverOnRealServers(t *testing.T) {
 		who, err := e.Leader(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "a", who.Label)
+
 		go func() {
 			var won election.Term
 			err := e.Run(ctx, func(_ context.Context, term election.Term) error {
@@ -59,11 +61,13 @@ func TestFailoverOnRealServers(t *testing.T) {
 			})
 			second <- outcome{won, err}
 		}()
+
 		servers[0].Kill()
 		require.NoError(t, a.Close()) // its lease ends with that, and Run with ErrClosed
 		<-leading.Done()
 		return context.Cause(leading)
 	})
+
 	require.ErrorIs(t, err, redlock.ErrClosed)
 	next := <-second
 	require.NoError(t, next.err)

@@ -47,21 +47,25 @@ func TestGate(t *testing.T) {
 func TestGateDetails(t *testing.T) {
 	var g fence.Gate
 	boom := errors.New("boom")
+
 	require.ErrorIs(t, g.Do("a", 35, func() error { return boom }), boom)
 	err := g.Do("a", 34, func() error { panic("a late write ran") })
 	var stale *fence.StaleError
-	ok := errors.As(err, &stale)
-	require.True(t, ok, "a number counts as seen also if the write failed")
+	require.ErrorAs(t, err, &stale, "a token counts as seen also if the write failed")
 	require.Equal(t, fence.StaleError{Key: "a", Fence: 34, Highest: 35}, *stale)
 	require.ErrorContains(t, err, "35")
+
 	require.Panics(t, func() { _ = g.Do("a", 36, func() error { panic("boom") }) })
 	require.EqualValues(t, 36, g.Highest("a"), "a panic leaves the key unlocked")
+
 	g.Raise("a", 40)
 	g.Raise("a", 39)
 	require.EqualValues(t, 40, g.Highest("a"))
 	require.Zero(t, g.Highest("b"))
+
 	g.Forget("a")
 	require.Zero(t, g.Highest("a"))
+
 	require.ErrorContains(t, g.Do("a", 0, nil), "WithFencing")
 	require.ErrorContains(t, g.Do("a", fence.Most+1, nil), "9007199254740991")
 }
@@ -161,10 +165,10 @@ func TestMiddlewareAnswers(t *testing.T) {
 		require.Equal(t, c.want, resp.StatusCode, "%s %q", c.method, c.number)
 		require.Equal(t, c.highest, resp.Header.Get(fence.Header))
 	}
+
 	err := s.Write(t.Context(), "a", 34, "v")
 	var stale *fence.StaleError
-	ok := errors.As(err, &stale)
-	require.True(t, ok)
+	require.ErrorAs(t, err, &stale)
 	require.EqualValues(t, 35, stale.Highest)
 
 	broken := fence.Middleware(failing{}, func(*http.Request) string { return "a" })(http.NotFoundHandler())
@@ -201,14 +205,19 @@ func TestGateTellsLeasesWithOneNumberApart(t *testing.T) {
 	a, b := fence.Lease("token a"), fence.Lease("token b")
 	require.NotEqual(t, a, b)
 	require.NotContains(t, a, "token")
+
 	require.NoError(t, g.DoAs("k", 5, a, write))
 	require.NoError(t, g.DoAs("k", 5, a, write), "a holder writes more than once")
 	err := g.DoAs("k", 5, b, func() error { t.Error("it ran"); return nil })
 	require.ErrorIs(t, err, fence.ErrStale)
+
 	require.NoError(t, g.Do("k", 5, write), "who does not say passes")
 	require.ErrorIs(t, g.DoAs("k", 5, b, write), fence.ErrStale, "and takes nothing from whose it is")
+
 	require.NoError(t, g.DoAs("k", 6, b, write))
 	require.ErrorIs(t, g.DoAs("k", 6, a, write), fence.ErrStale)
+
+	// A restored token belongs to the first lease that writes with it.
 	g.Raise("k", 7)
 	require.NoError(t, g.DoAs("k", 7, a, write))
 	require.ErrorIs(t, g.DoAs("k", 7, b, write), fence.ErrStale)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,9 +45,11 @@ func TestFileDetails(t *testing.T) {
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o640), info.Mode().Perm())
+
 	require.NoError(t, os.WriteFile(path+".fence", []byte("torn"), 0o600))
 	require.ErrorContains(t, fence.WriteFile(path, 36, nil, 0o600), "20 digits", "what cannot be compared is not passed")
-	require.Error(t, fence.WriteFile(filepath.Join(path, "no-folder"), 1, nil, 0o600))
+
+	require.ErrorIs(t, fence.WriteFile(filepath.Join(path, "no-folder"), 1, nil, 0o600), syscall.ENOTDIR)
 	left, err := filepath.Glob(path + ".tmp*")
 	require.NoError(t, err)
 	require.Empty(t, left)

@@ -85,6 +85,7 @@ func TestTheNumberIsOnTheDiskBeforeTheWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, path := newDisk(t), filepath.Join(folder(t), "report")
 			before(path, d)
+
 			ran := false
 			require.NoError(t, File(path, 36, func() error {
 				ran = true
@@ -127,11 +128,13 @@ func TestALinkHasTheNumberOfItsFile(t *testing.T) {
 			dir := folder(t)
 			file, current := filepath.Join(dir, "report"), filepath.Join(dir, "current")
 			require.NoError(t, os.Symlink(link(dir), current))
+
 			require.NoError(t, WriteFile(current, 35, []byte("first"), 0o600), "there is no file yet")
 			require.NoError(t, WriteFile(file, 36, []byte("new"), 0o600))
 			require.ErrorIs(t, WriteFile(current, 35, []byte("late"), 0o600), ErrStale)
 			require.NoError(t, WriteFile(current, 37, []byte("newer"), 0o600))
 			require.ErrorIs(t, File(file, 36, nothing), ErrStale)
+
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)
 			require.Equal(t, "newer", string(text))
@@ -145,23 +148,27 @@ func TestALinkHasTheNumberOfItsFile(t *testing.T) {
 			require.ErrorIs(t, File(current, 39, nothing), ErrStale)
 		})
 	}
+
 	loop := filepath.Join(folder(t), "loop")
 	require.NoError(t, os.Symlink("loop", loop))
 	require.ErrorContains(t, File(loop, 1, nothing), "symbolic links")
 }
 
-func TestANumberIsNotWrittenOver(t *testing.T) {
+func TestWriteFile_RefusesToOverwriteATokenFile(t *testing.T) {
 	path := filepath.Join(folder(t), "site")
+
+	// A file with the suffix of a token file may be written, as long as it stores no token.
 	require.NoError(t, WriteFile(path+".fence", 3, []byte("a file that is called so"), 0o600))
 	require.NoError(t, WriteFile(path+".fence", 4, []byte("again"), 0o600))
 	require.NoError(t, os.Remove(path+".fence"))
+
 	require.NoError(t, WriteFile(path, 36, []byte("new"), 0o600))
 	require.ErrorContains(t, WriteFile(path+".fence", 5, nil, 0o600), "stores the fencing token of "+path)
 	require.ErrorIs(t, WriteFile(path, 35, []byte("late"), 0o600), ErrStale)
 }
 
 // Callers that wait for a file are goroutines, and not threads as well.
-func TestManyWaitForOneFile(t *testing.T) {
+func TestFile_WaitersNeedNoThreads(t *testing.T) {
 	const waiters = 300
 	defer debug.SetMaxThreads(debug.SetMaxThreads(200)) // beyond it Go ends the process
 	path := filepath.Join(folder(t), "report")
@@ -171,6 +178,7 @@ func TestManyWaitForOneFile(t *testing.T) {
 		_ = File(path, 36, func() error { close(inside); <-free; return nil })
 	})
 	<-inside
+
 	count := 0
 	for range waiters {
 		wg.Go(func() {
@@ -180,6 +188,7 @@ func TestManyWaitForOneFile(t *testing.T) {
 		})
 	}
 	require.Eventually(t, func() bool { return queued(&queue, path+".fence") == waiters+1 }, time.Minute, time.Millisecond)
+
 	close(free)
 	wg.Wait()
 	require.Zero(t, count)

@@ -19,7 +19,7 @@ func queued(g *Gate, key string) int {
 }
 
 // A number that waited behind a Forget, for a new resource of that name, is kept.
-func TestForgetLeavesTheNextNumber(t *testing.T) {
+func TestForget_KeepsTheTokenOfAWaitingWriter(t *testing.T) {
 	for range 1000 { // until the Forget has its turn first, as who waits for longest mostly has
 		var g Gate
 		free := make(chan struct{})
@@ -28,12 +28,14 @@ func TestForgetLeavesTheNextNumber(t *testing.T) {
 			waiting.Go(do)
 			require.Eventually(t, func() bool { return queued(&g, "a") == users }, time.Minute, time.Millisecond)
 		}
+
 		enter(1, func() { _ = g.Do("a", 35, func() error { <-free; <-free; return nil }) })
 		free <- struct{}{} // it has its turn, and does not only stand in line
 		enter(2, func() { g.Forget("a") })
 		enter(3, func() { _ = g.Do("a", 36, func() error { return nil }) })
 		close(free)
 		waiting.Wait()
+
 		if g.Highest("a") == 36 {
 			require.ErrorIs(t, g.Do("a", 35, func() error { return nil }), ErrStale)
 			return

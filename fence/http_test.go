@@ -83,6 +83,8 @@ func TestAHalfSentRequestKeepsNobodyOut(t *testing.T) {
 		got <- fmt.Sprint(string(text), " ", err)
 	})))
 	defer s.Close()
+
+	// The middleware is reading the first client's body, of which only half arrives.
 	half, err := net.Dial("tcp", s.Listener.Addr().String())
 	require.NoError(t, err)
 	defer half.Close()
@@ -102,14 +104,16 @@ func TestAHalfSentRequestKeepsNobodyOut(t *testing.T) {
 }
 
 // A handler sees what is wrong with a body, as it does without the gate.
-func TestABrokenBodyIsTheHandlers(t *testing.T) {
+func TestMiddleware_PassesTheBodysErrorToTheHandler(t *testing.T) {
 	var err error
 	h := http.MaxBytesHandler(fence.Middleware(new(fence.Gate), one)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, err = io.ReadAll(r.Body)
 	})), 3)
+
 	r := httptest.NewRequest(http.MethodPut, "/", strings.NewReader("four"))
 	fence.SetHeader(r.Header, 1)
 	h.ServeHTTP(httptest.NewRecorder(), r)
+
 	require.ErrorContains(t, err, "too large")
 }
 
@@ -118,12 +122,14 @@ func TestAnAbandonedRequestDoesNotWrite(t *testing.T) {
 	inside, free := make(chan struct{}), make(chan struct{})
 	var ran []string
 	waiting := make(chan *http.Request, 2)
+	// The first request stays inside the gate until free is closed.
 	gated := fence.Middleware(new(fence.Gate), one)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if ran = append(ran, r.URL.Path); len(ran) == 1 {
 			close(inside)
 			<-free
 		}
 	}))
+
 	var serving sync.WaitGroup
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		serving.Add(1)
@@ -132,6 +138,7 @@ func TestAnAbandonedRequestDoesNotWrite(t *testing.T) {
 		gated.ServeHTTP(w, r)
 	}))
 	defer s.Close()
+
 	send := func(ctx context.Context, path string) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPut, s.URL+path, strings.NewReader("text"))
 		if err == nil {
@@ -145,10 +152,13 @@ func TestAnAbandonedRequestDoesNotWrite(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	var clients sync.WaitGroup
 	clients.Go(func() { send(t.Context(), "/slow") })
 	<-inside
 	<-waiting
+
+	// The second request waits for the gate, and its client gives up.
 	ctx, cancel := context.WithCancel(t.Context())
 	clients.Go(func() { send(ctx, "/abandoned") })
 	r := <-waiting
@@ -158,6 +168,7 @@ func TestAnAbandonedRequestDoesNotWrite(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("nobody noticed that the client has gone")
 	}
+
 	close(free)
 	clients.Wait()
 	serving.Wait()
@@ -165,7 +176,7 @@ func TestAnAbandonedRequestDoesNotWrite(t *testing.T) {
 }
 
 // A 412 of the handler's own is no stale number; one of a gate behind it is.
-func TestWhose412(t *testing.T) {
+func TestResponse_IsStaleOnlyForThe412OfAGate(t *testing.T) {
 	for name, c := range map[string]struct {
 		behind http.Handler
 		stale  bool
@@ -173,23 +184,33 @@ func TestWhose412(t *testing.T) {
 		"If-Match":     {http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusPreconditionFailed) }), false},
 		"another gate": {fence.Middleware(refusing{}, one)(nil), true},
 	} {
-		s := httptest.NewServer(fence.Middleware(new(fence.Gate), one)(c.behind))
-		for _, method := range []string{http.MethodPut, http.MethodGet} {
-			req, err := http.NewRequestWithContext(t.Context(), method, s.URL, http.NoBody)
-			require.NoError(t, err)
-			fence.SetHeader(req.Header, 36)
-			if c.stale && method == http.MethodGet {
-				continue // passes every gate
+		t.Run(name, func(t *testing.T) {
+			s := httptest.NewServer(fence.Middleware(new(fence.Gate), one)(c.behind))
+			defer s.Close()
+
+			for _, method := range []string{http.MethodPut, http.MethodGet} {
+				req, err := http.NewRequestWithContext(t.Context(), method, s.URL, http.NoBody)
+				require.NoError(t, err)
+				fence.SetHeader(req.Header, 36)
+				if c.stale && method == http.MethodGet {
+					continue // passes every gate
+				}
+
+				resp, err := s.Client().Do(req)
+				require.NoError(t, err)
+				require.NoError(t, resp.Body.Close())
+				require.Equal(t, http.StatusPreconditionFailed, resp.StatusCode)
+
+				err = fence.Response(resp, "k", 36)
+				if c.stale {
+					require.Equal(t, &fence.StaleError{Key: "k", Fence: 36}, err)
+				} else {
+					require.NoError(t, err, method)
+				}
 			}
-			resp, err := s.Client().Do(req)
-			require.NoError(t, err)
-			require.NoError(t, resp.Body.Close())
-			require.Equal(t, http.StatusPreconditionFailed, resp.StatusCode)
-			err = fence.Response(resp, "k", 36)
-			require.Equal(t, c.stale, err != nil, "%s: %v", name, err)
-		}
-		s.Close()
+		})
 	}
+
 	// A service that does not use this package says no more than the status.
 	require.ErrorIs(t, fence.Response(&http.Response{StatusCode: http.StatusPreconditionFailed}, "k", 36), fence.ErrStale)
 }

@@ -45,6 +45,7 @@ func TestGauges(t *testing.T) {
 		other := nodes.NewLocker(t, quiet)
 		stop, err := otelredlock.Watch([]*redlock.Locker{l, other}, otelredlock.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))))
 		require.NoError(t, err)
+
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -54,13 +55,16 @@ func TestGauges(t *testing.T) {
 		require.Equal(t, map[string]int64{
 			"redlock.leases": 1, "redlock.waiting": 1, "redlock.node.votesmem0": 1, "redlock.node.votesmem1": 1, "redlock.node.votesmem2": 0,
 		}, gauges(t, reader))
+
 		cancel()
 		require.NoError(t, lease.Release(t.Context()))
 		require.NoError(t, other.Close())
 		require.EqualValues(t, 1, gauges(t, reader)["redlock.node.votesmem0"], "a closed Locker says nothing about its nodes")
+
 		require.NoError(t, stop())
 		require.Empty(t, gauges(t, reader))
 	})
+
 	_, err := otelredlock.Watch(nil, otelredlock.WithMeterProvider(refusing{}))
 	require.ErrorIs(t, err, errRefused)
 }

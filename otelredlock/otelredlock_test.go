@@ -55,10 +55,12 @@ func newWatch(t *testing.T, opts ...otelredlock.Option) *watch {
 func (w *watch) series() map[string]int64 {
 	var all metricdata.ResourceMetrics
 	require.NoError(w.t, w.reader.Collect(w.t.Context(), &all))
+
 	out := make(map[string]int64)
 	add := func(name string, set attribute.Set, v int64) {
 		out[fmt.Sprint(name, " ", set.Encoded(attribute.DefaultEncoder()))] = v
 	}
+
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {
 			switch data := m.Data.(type) {
@@ -80,12 +82,13 @@ func (w *watch) series() map[string]int64 {
 	return out
 }
 
-func TestWhatALeaseTells(t *testing.T) {
+func TestHooks_RecordAcquiresLeasesAndNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(t, otelredlock.WithNames(func(string) string { return "job" }))
 		l, nodes := redlocktest.NewLocker(t, 3, w.hooks, redlock.WithTTL(3*time.Second))
 		other := nodes.NewLocker(t)
 		ctx := t.Context()
+
 		lease, err := l.Acquire(ctx, "job:1")
 		require.NoError(t, err)
 		_, err = l.TryAcquire(ctx, "job:1")
@@ -103,6 +106,7 @@ func TestWhatALeaseTells(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
 		require.ErrorIs(t, broken.Release(ctx), redlock.ErrLost)
+
 		got := w.series()
 		require.EqualValues(t, 1, got["redlock.leases.lost redlock.name=job,redlock.reason=broken"], "%v", got)
 		require.EqualValues(t, 2, got["redlock.acquire.duration redlock.name=job,redlock.outcome=acquired,redlock.shared=false"], "%v", got)
@@ -111,6 +115,7 @@ func TestWhatALeaseTells(t *testing.T) {
 		require.EqualValues(t, 3, got["redlock.lease.held redlock.name=job,redlock.outcome=released"], "%v", got)
 		require.EqualValues(t, 1, got["redlock.lease.left redlock.name=job,redlock.outcome=lost"], "%v", got)
 		require.GreaterOrEqual(t, got["redlock.renewal.duration redlock.outcome=renewed"], int64(2), "%v", got)
+
 		down := func() (all int64) {
 			for name, v := range w.series() {
 				if strings.HasPrefix(name, "redlock.nodes.down redlock.node=") {
@@ -120,6 +125,7 @@ func TestWhatALeaseTells(t *testing.T) {
 			return all
 		}
 		require.EqualValues(t, 1, down())
+
 		nodes.At(0).Start()
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
@@ -137,11 +143,13 @@ func TestSpans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(t)
 		l, _ := redlocktest.NewLocker(t, 3, w.hooks)
+
 		lease, err := l.AcquireAll(t.Context(), []string{"a", "b"})
 		require.NoError(t, err)
 		_, err = l.TryAcquire(t.Context(), "a")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.NoError(t, lease.Release(t.Context()))
+
 		spans := w.spans.Ended()
 		require.Len(t, spans, 2)
 		require.Equal(t, "redlock.acquire", spans[0].Name())
@@ -173,26 +181,32 @@ func TestAHeldLockIsNoErrorSpan(t *testing.T) {
 		acquire acquire
 		opts    []redlock.LockOption
 		outcome string
+		err     error
 	}{
-		"try":              {(*redlock.Locker).TryAcquire, nil, "held"},
-		"wait is up":       {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithWait(time.Second)}, "held"},
-		"deadline":         {(*redlock.Locker).Acquire, nil, "cancelled"},
-		"deadline, fair":   {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithFair()}, "cancelled"},
-		"deadline, reader": {(*redlock.Locker).AcquireShared, nil, "cancelled"},
+		"try":              {(*redlock.Locker).TryAcquire, nil, "held", redlock.ErrHeld},
+		"wait is up":       {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithWait(time.Second)}, "held", redlock.ErrHeld},
+		"deadline":         {(*redlock.Locker).Acquire, nil, "cancelled", context.DeadlineExceeded},
+		"deadline, fair":   {(*redlock.Locker).Acquire, []redlock.LockOption{redlock.WithFair()}, "cancelled", context.DeadlineExceeded},
+		"deadline, reader": {(*redlock.Locker).AcquireShared, nil, "cancelled", context.DeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWatch(t)
 				l, nodes := redlocktest.NewLocker(t, 3, w.hooks)
+
+				// The holder is in the caller's process first, and then in another.
 				for _, holder := range []*redlock.Locker{l, nodes.NewLocker(t)} {
 					lease, err := holder.Acquire(t.Context(), "a")
 					require.NoError(t, err)
+
 					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 					_, err = c.acquire(l, ctx, "a", c.opts...)
 					cancel()
-					require.Error(t, err)
+					require.ErrorIs(t, err, c.err)
+
 					require.Contains(t, w.lastSpan().Attributes(), attribute.String("redlock.outcome", c.outcome))
 					requireNoErrorSpan(t, w.lastSpan())
+
 					require.NoError(t, lease.Release(t.Context()))
 				}
 			})
@@ -210,6 +224,7 @@ func TestAFailureIsAnErrorSpan(t *testing.T) {
 			require.Contains(t, span.Attributes(), attribute.String("error.type", kind))
 			require.Len(t, span.Events(), 1, "the exception")
 		}
+
 		l, nodes := redlocktest.NewLocker(t, 1, w.hooks, quiet)
 		nodes.At(0).Kill()
 		_, err := l.TryAcquire(t.Context(), "a")
@@ -265,6 +280,7 @@ func TestOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(t)
 		l, nodes := redlocktest.NewLocker(t, 3, w.hooks)
+
 		held, err := nodes.NewLocker(t).Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		ended, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -272,11 +288,13 @@ func TestOutcomes(t *testing.T) {
 		_, err = l.Acquire(ended, "x")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.NoError(t, held.Release(t.Context()))
+
 		nodes.At(0).Kill()
 		nodes.At(1).Kill()
 		_, err = l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		synctest.Wait()
+
 		got := w.series()
 		for _, word := range []string{"cancelled", "no_quorum"} {
 			require.EqualValues(t, 1, got["redlock.acquire.duration redlock.outcome="+word+",redlock.shared=false"], "%v", got)

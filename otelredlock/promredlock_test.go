@@ -32,6 +32,7 @@ type point struct {
 func (w *watch) inPrometheus() map[string]point {
 	var all metricdata.ResourceMetrics
 	require.NoError(w.t, w.reader.Collect(w.t.Context(), &all))
+
 	points := make(map[string]point)
 	add := func(name string, set attribute.Set, p point) {
 		for _, a := range set.ToSlice() {
@@ -39,6 +40,7 @@ func (w *watch) inPrometheus() map[string]point {
 		}
 		points[strings.ReplaceAll(name, ".", "_")] = p
 	}
+
 	for _, m := range all.ScopeMetrics[0].Metrics {
 		if m.Unit == "s" {
 			m.Name += "_seconds"
@@ -93,6 +95,7 @@ func gathered(t *testing.T, m *promredlock.Metrics) map[string]point {
 func TestPromredlockHasTheSameSeries(t *testing.T) {
 	for _, class := range []func(string) string{nil, strings.ToUpper} {
 		w, m := newWatch(t, otelredlock.WithNames(class)), promredlock.NewWithNames(class)
+
 		for _, h := range []redlock.Hooks{w.told, m.Hooks()} {
 			for i, err := range []error{
 				nil, redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrConfig, redlock.ErrClosed, &redlock.DoneError{},
@@ -110,6 +113,7 @@ func TestPromredlockHasTheSameSeries(t *testing.T) {
 			h.Lost(redlock.LostEvent{})
 			h.OtherServers(redlock.OtherServersEvent{Nodes: []string{"n"}})
 		}
+
 		require.Equal(t, w.inPrometheus(), gathered(t, m))
 	}
 }
@@ -124,6 +128,7 @@ func TestTracesAndMetricsTogether(t *testing.T) {
 					slices.Reverse(hooks)
 				}
 				l, _ := redlocktest.NewLocker(t, 3, hooks...)
+
 				work := func(context.Context) error { time.Sleep(4 * time.Second); return nil } // one renewal
 				require.NoError(t, l.Do(t.Context(), "job", work, redlock.WithOncePer(time.Hour)))
 				require.ErrorIs(t, l.Do(t.Context(), "job", work, redlock.WithOncePer(time.Hour)), redlock.ErrDone)
@@ -151,11 +156,13 @@ func TestAnOrderlyShutdownIsNoFault(t *testing.T) {
 		w, m, standing := newWatch(t), promredlock.New(), promredlock.New()
 		l, _ := redlocktest.NewLocker(t, 1, w.hooks, redlock.WithHooks(m.Hooks()))
 		standing.Watch(l)
+
 		work := func(ctx context.Context) error { <-ctx.Done(); time.Sleep(15 * time.Second); return ctx.Err() }
 		for range 2 {
 			go func() { _ = l.Do(t.Context(), "a", work) }()
 			synctest.Wait()
 		}
+
 		done := make(chan error)
 		go func() { done <- l.Shutdown(t.Context()) }()
 		time.Sleep(12 * time.Second)

@@ -54,12 +54,15 @@ func prefix(name string) string {
 	return class
 }
 
-func TestTheLifeOfALease(t *testing.T) {
+func TestMetrics_FollowALeaseFromAcquireToItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := promredlock.New()
 		require.NotContains(t, scrape(t, m), "redlock_leases ", "no gauges without a Locker")
+
 		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithHooks(m.Hooks()), quiet)
 		m.Watch(l)
+
+		// One caller holds the lock through a renewal, one is refused and one waits. Then a node dies.
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
 		_, err = l.TryAcquire(t.Context(), "a")
@@ -78,6 +81,8 @@ func TestTheLifeOfALease(t *testing.T) {
 			`redlock_node_votes{redlock_node="mem0"} 1`, `redlock_node_votes{redlock_node="mem1"} 0`,
 			"# TYPE redlock_leases gauge", "# TYPE redlock_acquire_duration_seconds histogram",
 		)
+
+		// The first lease is released after its 4 s, and another is lost to its max hold.
 		stop()
 		nodes.At(1).Start()
 		require.NoError(t, lease.Release(t.Context()))
@@ -103,11 +108,13 @@ func TestSeveralLockers(t *testing.T) {
 		here, there := redlocktest.NewNodes(3), redlocktest.NewNodes(3) // their nodes have the same names
 		lockers := []*redlock.Locker{here.NewLocker(t, quiet, redlock.WithHooks(m.Hooks())), there.NewLocker(t, quiet, redlock.WithHooks(m.Hooks()))}
 		m.Watch(lockers...)
+
 		for _, l := range lockers {
 			lease, err := l.Acquire(t.Context(), "a")
 			require.NoError(t, err)
 			defer func() { _ = lease.Release(context.Background()) }()
 		}
+
 		here.At(0).Kill()
 		there.At(1).Kill()
 		requireLines(t, scrape(t, m), `redlock_leases 2`,
@@ -123,8 +130,10 @@ func TestAClosedLockerReportsNoNodes(t *testing.T) {
 		one, nodes := redlocktest.NewLocker(t, 1)
 		two := nodes.NewLocker(t)
 		m.Watch(one, two)
+
 		require.NoError(t, one.Close())
 		requireLines(t, scrape(t, m), `redlock_node_votes{redlock_node="mem0"} 1`)
+
 		require.NoError(t, two.Close())
 		require.NotContains(t, scrape(t, m), "redlock_node_votes")
 	})
@@ -151,6 +160,7 @@ func TestBesideOtherCollectors(t *testing.T) {
 			registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), m)
 			server := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 			defer server.Close()
+
 			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
 			require.NoError(t, err)
 			response, err := server.Client().Do(request)
@@ -158,6 +168,7 @@ func TestBesideOtherCollectors(t *testing.T) {
 			defer response.Body.Close()
 			body, err := io.ReadAll(response.Body)
 			require.NoError(t, err)
+
 			require.Equal(t, http.StatusOK, response.StatusCode, "%s", body)
 			require.True(t, response.Uncompressed, "the answer came with gzip")
 			requireLines(t, string(body), "# TYPE go_goroutines gauge", "redlock_leases 0")
@@ -197,14 +208,16 @@ func TestClassesOfNames(t *testing.T) {
 func TestClassesHaveALimit(t *testing.T) {
 	m := promredlock.NewWithNames(prefix)
 	var wg sync.WaitGroup
+
 	m.Hooks().Lost(redlock.LostEvent{Names: []string{"order:1"}})
 	for i := range 300 {
 		wg.Go(func() { m.Hooks().Lost(redlock.LostEvent{Names: []string{strconv.Itoa(i)}}) })
 	}
 	wg.Wait()
 	m.Hooks().Lost(redlock.LostEvent{Names: []string{"order:2"}})
+
 	got := scrape(t, m)
-	require.Equal(t, 101, strings.Count(got, "\nredlock_leases_lost_total{"))
+	require.Equal(t, 101, strings.Count(got, "\nredlock_leases_lost_total{"), "the limit of 100 classes, and other")
 	requireLines(t, got, `redlock_leases_lost_total{redlock_name="order",redlock_reason="other"} 2`,
 		`redlock_leases_lost_total{redlock_name="other",redlock_reason="other"} 201`)
 }
@@ -218,6 +231,7 @@ func TestNamesWithOddBytes(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 		require.NoError(t, other.Init(t.Context()))
 		m.Watch(l, other)
+
 		require.NoError(t, l.Do(t.Context(), `"\ü`, nothing))
 		m.Hooks().OtherServers(redlock.OtherServersEvent{Nodes: []string{"\xff"}})
 		requireLines(t, scrape(t, m), `redlock_node_votes{redlock_node="a\"\n\\?0"} 1`, `redlock_servers_other_total{redlock_node="?"} 1`,
@@ -232,7 +246,7 @@ func TestNamesWithControlCharacters(t *testing.T) {
 	requireLines(t, scrape(t, m), `redlock_leases_lost_total{redlock_name="a???",redlock_reason="other"} 1`)
 }
 
-func TestHooksCountWhatIsRare(t *testing.T) {
+func TestHooks_CountOtherServersLossesAndDroppedEvents(t *testing.T) {
 	m := promredlock.New()
 	h := m.Hooks()
 	h.OtherServers(redlock.OtherServersEvent{Nodes: []string{"x", "y"}})

@@ -40,6 +40,7 @@ func TestExtendByValue(t *testing.T) {
 		succeeds(t)(longer.ExtendContext(m.Lease().Context()))
 		succeeds(t)(b.NewMutex("other job", redsync.WithValue(unlocks.Value()), redsync.WithExpiry(time.Hour)).Extend())
 		require.Equal(t, time.Hour*99/100, time.Until(longer.Until()).Round(time.Second))
+
 		time.Sleep(time.Minute)
 		requireKey(t, nodes, "job", m.Value(), 59*time.Minute)
 		succeeds(t)(m.Valid())
@@ -58,29 +59,35 @@ func TestExtendByValue(t *testing.T) {
 func TestUnlockByValue(t *testing.T) {
 	inBoth(t, func(t *testing.T, a, b *redsync.Redsync, _ *redlocktest.Nodes) {
 		m := locked(t, a, "job", redsync.WithExpiry(time.Hour))
+
 		for value, want := range map[string]bool{m.Value(): true, "another": false, "": false} {
 			valid, err := b.NewMutex("job", redsync.WithValue(value)).Valid()
 			require.NoError(t, err)
 			require.Equal(t, want, valid)
 		}
+
 		fails(t, redsync.ErrLockAlreadyExpired)(b.NewMutex("job", redsync.WithValue("another")).Unlock())
+
 		time.AfterFunc(time.Second, func() { _, _ = b.NewMutex("job", redsync.WithValue(m.Value())).Unlock() })
 		start := time.Now()
 		next := locked(t, a, "job")
 		require.Equal(t, time.Second, time.Since(start).Round(time.Second))
+
 		fails(t, nil)(m.Valid())
 		fails(t, redsync.ErrLockAlreadyExpired)(m.Unlock())
 		succeeds(t)(next.Valid())
 	})
 }
 
-func TestAValueThatIsOverTakesNothing(t *testing.T) {
+func TestExtend_ByAReleasedValueSetsNoKey(t *testing.T) {
 	inBoth(t, func(t *testing.T, a, b *redsync.Redsync, nodes *redlocktest.Nodes) {
 		m := locked(t, a, "job")
 		succeeds(t)(m.Unlock())
+
 		stale := b.NewMutex("job", redsync.WithValue(m.Value()))
 		fails(t, redsync.ErrExtendFailed)(stale.Extend())
 		requireKey(t, nodes, "job", "", 0)
+
 		next := locked(t, a, "job")
 		fails(t, redsync.ErrExtendFailed)(stale.Extend())
 		requireKey(t, nodes, "job", next.Value(), 8*time.Second)
@@ -92,10 +99,12 @@ func TestAFailedExtendByValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, nodes := two(t)
 		m := locked(t, a, "job", redsync.WithExpiry(time.Hour))
+
 		nodes.At(0).Hang()
 		nodes.At(1).Hang()
 		fails(t, redlock.ErrNoQuorum)(b.NewMutex("job", redsync.WithValue(m.Value())).Extend())
 		onAll(nodes, (*redlocktest.Node).Resume)
+
 		for i := range 3 {
 			value, _, _ := nodes.At(i).Get("job")
 			require.Equal(t, m.Value(), value)
@@ -126,6 +135,7 @@ func TestSetNXOnExtend(t *testing.T) {
 		a, b, nodes := two(t)
 		m := locked(t, a, "job", redsync.WithSetNXOnExtend())
 		value := m.Value()
+
 		for _, end := range []func(){
 			func() { time.Sleep(9 * time.Second) },
 			func() { onAll(nodes, func(n *redlocktest.Node) { n.Delete("job") }) },
@@ -150,6 +160,7 @@ func TestARollingRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, nodes := two(t)
 		m := locked(t, a, "job", redsync.WithExpiry(time.Minute))
+
 		for i := range 3 {
 			nodes.At(i).Flush()
 			for range 4 {
@@ -157,20 +168,23 @@ func TestARollingRestart(t *testing.T) {
 				succeeds(t)(m.Extend())
 			}
 		}
+
 		requireKey(t, nodes, "job", m.Value(), time.Minute)
 	})
 }
 
 // A ticket's keys keep the value, and are no longer the mutex's.
-func TestATicketOfAMutex(t *testing.T) {
+func TestTicket_TakesTheLockFromItsMutex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, nodes := two(t)
 		m := locked(t, a, "job", redsync.WithExpiry(time.Hour), redsync.WithSetNXOnExtend())
 		ticket, err := m.Lease().Ticket(t.Context(), time.Minute)
 		require.NoError(t, err)
+
 		fails(t, redlock.ErrGivenAway)(m.Extend())
 		fails(t, redlock.ErrGivenAway)(m.Unlock())
 		fails(t, nil)(m.Valid())
+
 		lease, err := nodes.NewLocker(t, redlock.WithKeyPrefix("")).Redeem(t.Context(), ticket)
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(context.Background()))
@@ -178,14 +192,16 @@ func TestATicketOfAMutex(t *testing.T) {
 }
 
 // Any caller may cut the keys of an offer to the max TTL, so Until says no more after one that failed.
-func TestATicketThatFails(t *testing.T) {
+func TestTicket_ShortensUntilIfItFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, nodes := two(t)
 		m := locked(t, a, "job", redsync.WithExpiry(time.Hour))
 		onAll(nodes, func(n *redlocktest.Node) { n.LoseReplies(true) })
 		_, err := m.Lease().Ticket(t.Context(), time.Minute)
+
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Less(t, time.Until(m.Until()), 10*time.Second)
+
 		onAll(nodes, func(n *redlocktest.Node) { n.LoseReplies(false) })
 		time.Sleep(time.Minute) // the offer is revoked, which must not cut what another mutex may have been told
 		succeeds(t)(m.Extend())
@@ -194,15 +210,17 @@ func TestATicketThatFails(t *testing.T) {
 }
 
 // An Extend that arrives after the expiry does not bring the lock back, which somebody else has had meanwhile.
-func TestAnExtendThatComesLate(t *testing.T) {
+func TestExtend_DoesNotReviveAnExpiredLock(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newMemory(t, n)
 			m := locked(t, d.redsync("a"), "job")
 			time.Sleep(7 * time.Second)
+
 			onAll(d.Nodes, (*redlocktest.Node).Hang)
 			time.AfterFunc(2*time.Second, func() { onAll(d.Nodes, (*redlocktest.Node).Resume) })
 			fails(t, redsync.ErrExtendFailed)(m.Extend())
+
 			requireKey(t, d.Nodes, "job", "", 0)
 			fails(t, redsync.ErrLockAlreadyExpired)(m.Unlock())
 		})
@@ -210,7 +228,7 @@ func TestAnExtendThatComesLate(t *testing.T) {
 }
 
 // No quarantine protects a long lock, so it has to stand on every server when Lock or an Extend by value returns.
-func TestALongLockStandsEverywhere(t *testing.T) {
+func TestLongLock_IsOnEveryServerWhenTheCallReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newMemory(t, 3)
 		rs, hour := d.redsync("a"), redsync.WithExpiry(time.Hour)
@@ -218,6 +236,7 @@ func TestALongLockStandsEverywhere(t *testing.T) {
 			_, left, _ := d.At(2).Get(name)
 			return left > 59*time.Minute
 		}
+
 		short := locked(t, rs, "extended")
 		d.At(2).Delay(time.Second)
 		succeeds(t)(d.redsync("b").NewMutex("extended", redsync.WithValue(short.Value()), hour).Extend())
@@ -242,6 +261,7 @@ func TestHowLongLockWaitsForAServerThatHangs(t *testing.T) {
 			locked(t, rs, name, options...)
 			return time.Since(start)
 		}
+
 		require.Zero(t, took("healthy", redsync.WithExpiry(time.Hour)))
 		d.At(2).Hang()
 		require.Zero(t, took("short"))
@@ -259,6 +279,7 @@ func TestAFailedLockLeavesNoLongKey(t *testing.T) {
 		d.At(2).Delay(50 * time.Millisecond)
 		rs := d.redsync("a")
 		locked(t, rs, "connects")
+
 		d.At(1).Demote()
 		d.At(2).Demote()
 		require.ErrorIs(t, rs.NewMutex("job", redsync.WithExpiry(time.Hour)).TryLock(), redlock.ErrNoQuorum)
@@ -273,11 +294,13 @@ func TestExtendInAQuarantine(t *testing.T) {
 		a, b, nodes := d.redsync("a"), d.redsync("b"), d.Nodes
 		onAll(nodes, func(n *redlocktest.Node) { n.SetMaxMemory(1<<20, "allkeys-lru") })
 		m := locked(t, a, "job", redsync.WithExpiry(time.Minute))
+
 		onAll(nodes, func(n *redlocktest.Node) {
 			n.Put("page", "text", time.Hour)
 			n.Evict("page")
 		})
 		time.Sleep(2 * time.Second)
+
 		elsewhere := b.NewMutex("job", redsync.WithValue(m.Value()))
 		fails(t, redlock.ErrQuarantined)(elsewhere.Extend())
 		succeeds(t)(m.Extend())

@@ -71,6 +71,7 @@ func TestPoolsThatWork(t *testing.T) {
 	require.NoError(t, closed.Close())
 	traced := clientOf(t, addr)
 	traced.AddHook(prefixing(""))
+
 	for name, pool := range map[string]redis.Pool{
 		"client":  goredis.NewPool(admin),
 		"wrapped": goredis.NewPool(wrapped{admin}),
@@ -84,6 +85,7 @@ func TestPoolsThatWork(t *testing.T) {
 		require.NoError(t, m.TryLock(), name)
 		require.Equal(t, value, admin.Get(t.Context(), name).Val())
 		require.Greater(t, admin.PTTL(t.Context(), name).Val(), time.Until(m.Until()))
+
 		elsewhere := over(t, pool).NewMutex(name, redsync.WithValue(value))
 		succeeds(t)(elsewhere.Valid())
 		succeeds(t)(elsewhere.Unlock())
@@ -91,9 +93,10 @@ func TestPoolsThatWork(t *testing.T) {
 }
 
 // What is wrong with the pools is said by each call, with the reason.
-func TestPoolsThatCannotBe(t *testing.T) {
+func TestInvalidPool_FailsEveryCallWithItsReason(t *testing.T) {
 	ring := goredislib.NewRing(&goredislib.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}})
 	failover := goredislib.NewFailoverClusterClient(&goredislib.FailoverOptions{DB: 1, MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
+
 	for reason, rs := range map[string]*redsync.Redsync{
 		"must have one shard": over(t, goredis.NewPool(closing(t, ring))),
 		"redis+sentinel://":   over(t, goredis.NewPool(closing(t, failover))),
@@ -102,12 +105,14 @@ func TestPoolsThatCannotBe(t *testing.T) {
 		"nodes none":          over(t),
 		"node 0":              over(t, redsync.Address("http://localhost")),
 	} {
-		m := rs.NewMutex("job")
-		require.ErrorIs(t, m.Lock(), redlock.ErrConfig)
-		require.ErrorContains(t, m.Lock(), reason)
-		fails(t, redlock.ErrConfig)(m.Unlock())
-		fails(t, redlock.ErrConfig)(m.Extend())
-		fails(t, redlock.ErrConfig)(m.Valid())
+		t.Run(reason, func(t *testing.T) {
+			m := rs.NewMutex("job")
+			require.ErrorIs(t, m.Lock(), redlock.ErrConfig)
+			require.ErrorContains(t, m.Lock(), reason)
+			fails(t, redlock.ErrConfig)(m.Unlock())
+			fails(t, redlock.ErrConfig)(m.Extend())
+			fails(t, redlock.ErrConfig)(m.Valid())
+		})
 	}
 }
 
@@ -118,8 +123,10 @@ func TestAClusterThatReadsFromReplicas(t *testing.T) {
 	cluster, err := redisproc.StartCluster(t.Context(), 1, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Close() })
+
 	pool := goredis.NewPool(closing(t, goredislib.NewClusterClient(&goredislib.ClusterOptions{Addrs: cluster.Addrs(), RouteByLatency: true})))
 	beside := redsync.Address(redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+
 	for name, rs := range map[string]*redsync.Redsync{"alone": over(t, pool), "beside another": over(t, pool, beside)} {
 		m := rs.NewMutex(name)
 		require.NoError(t, m.Lock())
@@ -166,6 +173,7 @@ func TestAClientThatChangesKeys(t *testing.T) {
 	plain, hooked := clientOf(t, addr), clientOf(t, addr)
 	hooked.AddHook(prefixing("shop:"))
 	require.NoError(t, over(t, goredis.NewPool(plain)).NewMutex("free").Lock())
+
 	one, two := 1, 2
 	for _, client := range []goredislib.UniversalClient{hooked, namespaced{plain, new(int)}, namespaced{plain, &one}} {
 		rs := over(t, goredis.NewPool(client))
@@ -175,6 +183,8 @@ func TestAClientThatChangesKeys(t *testing.T) {
 		require.Zero(t, plain.Exists(t.Context(), "order:7").Val())
 		fails(t, redlock.ErrConfig)(rs.NewMutex("order:7", redsync.WithValue("old")).Unlock())
 	}
+
+	// Lock checks the client before and after its acquire. If neither check is answered, it fails.
 	var silent *redsync.RedisError
 	require.ErrorAs(t, over(t, goredis.NewPool(namespaced{plain, &two})).NewMutex("order:7").Lock(), &silent)
 }
@@ -210,16 +220,18 @@ func TestOneRedsyncForEachRequest(t *testing.T) {
 		require.NoError(t, err)
 		return n
 	}
+
 	before := connections()
 	for range 50 {
 		m := over(t, goredis.NewPool(client)).NewMutex("job")
 		require.NoError(t, m.Lock())
 		succeeds(t)(m.Unlock())
 	}
+
 	require.Less(t, connections()-before, 10, "those of one Locker, some of which open in the background")
 }
 
-func TestTheSwitchForTests(t *testing.T) {
+func TestUnsafeTestMode_FollowsItsVariable(t *testing.T) {
 	client := clientOf(t, redistest.Start(t, 1, redisproc.Options{})[0].Addr())
 	t.Setenv(testMode, "true")
 	m := over(t, goredis.NewPool(client)).NewMutex("job")
@@ -229,12 +241,13 @@ func TestTheSwitchForTests(t *testing.T) {
 
 	t.Setenv(testMode, "false")
 	require.ErrorIs(t, over(t, goredis.NewPool(client)).NewMutex("other").TryLock(), redlock.ErrQuarantined)
+
 	t.Setenv(testMode, "perhaps")
 	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("other").TryLock(), testMode)
 }
 
 // A program that calls New has no place for an option of package redlock.
-func TestTheAdviceNeedsNoOption(t *testing.T) {
+func TestErrors_AdviseNoOptionOfPackageRedlock(t *testing.T) {
 	addr := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
 	require.ErrorContains(t, over(t, redsync.Address(addr)).NewMutex("job").TryLock(), "skip the wait with "+testMode+"=true")
 
@@ -244,7 +257,7 @@ func TestTheAdviceNeedsNoOption(t *testing.T) {
 }
 
 // A full cache is refused with the reason, and no quarantine is sat out. Best effort locks there as redsync does.
-func TestTheRedisOfACache(t *testing.T) {
+func TestFullCache_IsRefusedExceptWithBestEffort(t *testing.T) {
 	fill := func(addr string) {
 		client := clientOf(t, addr)
 		require.NoError(t, client.ConfigSet(t.Context(), "maxmemory-policy", "volatile-lru").Err())
@@ -253,6 +266,7 @@ func TestTheRedisOfACache(t *testing.T) {
 			require.NoError(t, client.Set(t.Context(), fmt.Sprint("page:", i), make([]byte, 64<<10), time.Hour).Err())
 		}
 	}
+
 	addr := declared(t)
 	fill(addr)
 	err := over(t, redsync.Address(addr)).NewMutex("job", redsync.WithTries(2)).Lock()
@@ -278,7 +292,7 @@ func (c breaksAtJob) Write(b []byte) (int, error) {
 }
 
 // An acquire is sent again after its connection broke, and then takes a key with its value for its own.
-func TestAnOlderKeyWithTheSameValue(t *testing.T) {
+func TestLock_ExtendsAnOlderKeyWithItsValue(t *testing.T) {
 	addr := declared(t)
 	var broke atomic.Bool
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -288,17 +302,19 @@ func TestAnOlderKeyWithTheSameValue(t *testing.T) {
 		}
 		return breaksAtJob{c, &broke}, nil
 	}
+
 	client := closing(t, goredislib.NewClient(&goredislib.Options{Addr: addr, Dialer: dial}))
 	rs, admin := over(t, goredis.NewPool(client)), clientOf(t, addr)
 	require.NoError(t, rs.NewMutex("connects").Lock())
 	require.NoError(t, admin.Set(t.Context(), "job", "host", time.Minute).Err())
+
 	m := rs.NewMutex("job", valued("host"), redsync.WithExpiry(time.Hour))
 	require.NoError(t, m.TryLock())
 	require.True(t, broke.Load())
 	require.Greater(t, admin.PTTL(t.Context(), "job").Val(), time.Until(m.Until()))
 }
 
-func TestAFarServer(t *testing.T) {
+func TestTryLock_SucceedsOnADistantServer(t *testing.T) {
 	testmain.Long(t)
 	proxy, err := faultproxy.New(declared(t))
 	require.NoError(t, err)

@@ -29,7 +29,9 @@ func TestASetupThatCanNeverLockIsLoggedOnce(t *testing.T) {
 			defer log.SetOutput(log.Writer())
 			defer slog.SetDefault(slog.Default())
 			slog.SetDefault(slog.New(slog.NewTextHandler(&text, nil)))
+
 			synctest.Test(t, func(t *testing.T) {
+				// A lock that is held is no reason to warn, and each refusal comes from a new Redsync.
 				a, b, nodes := two(t)
 				locked(t, a, "held")
 				require.ErrorIs(t, b.NewMutex("held").TryLock(), redlock.ErrHeld)
@@ -37,6 +39,7 @@ func TestASetupThatCanNeverLockIsLoggedOnce(t *testing.T) {
 					require.ErrorIs(t, open(t, nodes).NewMutex("job").Lock(), redlock.ErrConfig)
 				}
 			})
+
 			require.Equal(t, 1, strings.Count(text.String(), "can never lock"), text.String())
 		})
 	}

@@ -94,6 +94,7 @@ func withEachHolder(t *testing.T, test func(w *longLock)) {
 				require.NoError(t, locktest.OverMem(t, w.mems, redlock.WithKeyPrefix("")).Init(t.Context()))
 				w.holder = hold(w)
 				pass(time.Second)
+
 				test(w)
 			})
 		})
@@ -116,14 +117,17 @@ func (w *longLock) restartAll() {
 func TestALiveHolderSurvivesARollingRestart(t *testing.T) {
 	withEachHolder(t, func(w *longLock) {
 		until, expires := w.holder.Until(), time.Now().Add(longExpiry-time.Second)
+
 		pass(61 * time.Second) // an unused Locker has closed by now
 		w.restartAll()
+
 		require.NoError(w, w.holder.Lease().Context().Err())
-		require.Equal(w, until, w.holder.Until())
+		require.Equal(w, until, w.holder.Until()) // a refresh lengthens nothing
 		for _, n := range w.mems {
 			_, left, _ := n.Get("job")
 			require.WithinDuration(w, expires, time.Now().Add(left), 100*time.Millisecond)
 		}
+
 		succeeds(w.T)(w.holder.Unlock())
 		require.Zero(w, w.keys())
 	})
@@ -146,11 +150,13 @@ func TestAMutexOutlastsAnOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withEachHolder(t, func(w *longLock) {
 				until := w.holder.Until()
+
 				w.cut(true)
 				pass(30 * time.Second)
 				fails(w.T, redlock.ErrNoQuorum)(w.holder.Extend())
 				require.Equal(w, until, w.holder.Until())
 				require.NoError(w, w.holder.Lease().Context().Err())
+
 				w.cut(false)
 				after(w)
 			})
@@ -210,10 +216,13 @@ func TestNoRefreshUndoesAnUnlockByValue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withEachHolder(t, func(w *longLock) {
 				unlock(w)
+
+				// No refresh may put the key back on a quorum.
 				for range 20 {
 					require.Less(w, w.keys(), 2)
 					pass(time.Second)
 				}
+
 				require.NoError(w, w.mutex("next").Lock())
 				require.ErrorIs(w, w.holder.Lease().Err(), redlock.ErrLost)
 				fails(w.T, redsync.ErrExtendFailed)(w.holder.Extend())
@@ -223,7 +232,7 @@ func TestNoRefreshUndoesAnUnlockByValue(t *testing.T) {
 }
 
 // The last refresh has missed a node. A rival wins on that node and another.
-func TestALossInAGapIsReported(t *testing.T) {
+func TestLongLock_ReportsALossBetweenRefreshes(t *testing.T) {
 	withEachHolder(t, func(w *longLock) {
 		w.mems[0].Kill()
 		pass(5 * time.Second)
@@ -233,6 +242,7 @@ func TestALossInAGapIsReported(t *testing.T) {
 			n.Forget()
 			n.Put("job", "rival", time.Hour)
 		}
+
 		pass(6 * time.Second)
 		require.ErrorIs(w, w.holder.Lease().Err(), redlock.ErrLost)
 		fails(w.T, redsync.ErrLockAlreadyExpired)(w.holder.Unlock())
@@ -246,8 +256,10 @@ func TestALateExtendDeletesNoKey(t *testing.T) {
 		m := locked(t, a, "job", redsync.WithExpiry(longExpiry))
 		heir := b.NewMutex("job", redsync.WithValue(m.Value()), redsync.WithSetNXOnExtend())
 		succeeds(t)(heir.Unlock())
+
 		pass(time.Minute)
 		require.ErrorIs(t, m.Lease().Err(), redlock.ErrLost)
+
 		succeeds(t)(heir.Extend())
 		fails(t, redsync.ErrExtendFailed)(m.Extend())
 		succeeds(t)(heir.Valid())
@@ -274,6 +286,7 @@ func TestUnlockWaitsBrieflyForTheOtherServers(t *testing.T) {
 				synctest.Wait()
 				c.fault(w.mems[2])
 				defer w.mems[2].Resume()
+
 				began := time.Now()
 				ok, err := m.Unlock()
 				require.NoError(t, err)

@@ -181,7 +181,7 @@ func TestNamesStayTextInErrorsAndTheLog(t *testing.T) {
 		require.ErrorAs(t, m.TryLock(), &cause)
 		require.ErrorContains(t, cause, "key "+quoted+" is a list")
 
-		require.Error(t, m.Lock())
+		require.ErrorIs(t, m.Lock(), redlock.ErrHeld)
 		require.Contains(t, log.String(), `"name":`+strconv.Quote(quoted))
 	})
 

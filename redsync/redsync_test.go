@@ -100,10 +100,11 @@ func TestHowLongLockWaits(t *testing.T) {
 		a, b, _ := two(t)
 		m := a.NewMutex("job", redsync.WithExpiry(time.Minute))
 		require.NoError(t, m.Lock())
+
 		start := time.Now()
 		waits := b.NewMutex("job", redsync.WithTries(11), redsync.WithRetryDelay(time.Second))
 		require.ErrorIs(t, waits.Lock(), redlock.ErrHeld)
-		require.Equal(t, 10*time.Second, time.Since(start).Round(time.Second))
+		require.Equal(t, 10*time.Second, time.Since(start).Round(time.Second), "the ten delays between eleven tries")
 
 		time.AfterFunc(1500*time.Millisecond, func() {
 			ok, err := m.Unlock()
@@ -129,16 +130,19 @@ func TestServersThatAreSilent(t *testing.T) {
 		a, b, nodes := two(t)
 		m := a.NewMutex("job")
 		require.NoError(t, m.Lock())
+
 		for i := range 2 {
 			nodes.At(i).Kill()
 		}
 		ok, err := m.Unlock()
 		require.False(t, ok)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		err = m.TryLock()
 		var silent *redsync.RedisError
 		require.ErrorAs(t, err, &silent)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		valid, err := b.NewMutex("job", redsync.WithValue(m.Value())).Valid()
 		require.False(t, valid)
 		require.ErrorAs(t, err, &silent)
@@ -155,11 +159,12 @@ func TestDriftOfALongExpiry(t *testing.T) {
 }
 
 // Programs say "for ever" by a huge number of tries, also with no delay between them.
-func TestTriesWithoutEnd(t *testing.T) {
+func TestLock_CountsHugeTriesOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, _ := two(t)
 		require.NoError(t, a.NewMutex("job").Lock())
 		synctest.Wait() // for the last node: where no wake-up can come, tries without delay let no virtual time pass
+
 		asked := 0
 		m := b.NewMutex("job", redsync.WithTries(math.MaxInt), redsync.WithRetryDelayFunc(func(int) time.Duration {
 			if asked++; asked > 100_000 {
@@ -179,7 +184,7 @@ func TestALongExpiry(t *testing.T) {
 		m := locked(t, redsync.Over(l), "job", redsync.WithExpiry(10*time.Minute))
 		requireKey(t, nodes, "job", m.Value(), 10*time.Minute)
 		until := m.Until()
-		require.Equal(t, 594*time.Second, time.Until(until).Round(time.Second))
+		require.Equal(t, 10*time.Minute*99/100, time.Until(until).Round(time.Second), "the expiry, less the drift")
 
 		onAll(nodes, (*redlocktest.Node).Hang)
 		fails(t, redlock.ErrNoQuorum)(m.Extend())
@@ -191,6 +196,8 @@ func TestALongExpiry(t *testing.T) {
 
 		succeeds(t)(m.Extend())
 		requireKey(t, nodes, "job", m.Value(), 10*time.Minute)
+
+		// The lock outlasts its Locker, and is free once the 6 s of drift after Until are over.
 		require.NoError(t, l.Close())
 		time.Sleep(time.Until(m.Until()))
 		require.ErrorIs(t, other.TryLock(), redlock.ErrHeld)
@@ -216,6 +223,7 @@ func TestALockThatHasExpired(t *testing.T) {
 		fails(t, redsync.ErrExtendFailed)(ok, err)
 		require.IsType(t, &redsync.ErrTaken{}, err) //nolint:testifylint // programs assert the type itself
 		requireKey(t, nodes, "job", "", 0)
+
 		var taken *redsync.ErrTaken
 		ok, err = m.Unlock()
 		fails(t, redsync.ErrLockAlreadyExpired)(ok, err)
@@ -243,10 +251,11 @@ func TestNoLockIsHandedOver(t *testing.T) {
 }
 
 // All callers stand in their line before the first has won, so none of them was ever refused.
-func TestCallersThatComeTogether(t *testing.T) {
+func TestLock_WakesEachOfSimultaneousCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, nodes := two(t)
 		onAll(nodes, func(n *redlocktest.Node) { n.Delay(time.Millisecond) })
+
 		start := time.Now()
 		var all sync.WaitGroup
 		for range 20 {
@@ -259,6 +268,7 @@ func TestCallersThatComeTogether(t *testing.T) {
 			})
 		}
 		all.Wait()
+
 		require.Less(t, time.Since(start), 500*time.Millisecond, "each is woken, and waits for no poll")
 	})
 }
@@ -280,17 +290,19 @@ func TestNoNewLockBesideARetiredNode(t *testing.T) {
 		retiring, err := redlock.New(nodes.Nodes()[:1], redlock.WithKeyPrefix(""))
 		require.NoError(t, err)
 		defer retiring.Close()
+
 		locked(t, a, "connects")
 		require.NoError(t, retiring.Retire(t.Context()))
 		_ = a.NewMutex("finds the seal").TryLock()
 		synctest.Wait()
+
 		require.ErrorIs(t, a.NewMutex("job").TryLock(), redlock.ErrConfig)
 		fails(t, redlock.ErrConfig)(a.NewMutex("job", redsync.WithValue("old"), redsync.WithSetNXOnExtend()).Extend())
 	})
 }
 
 // The quarantine of new servers begins when all have answered.
-func TestLockSitsOutNoQuarantineWithoutEnd(t *testing.T) {
+func TestLock_DoesNotWaitForAQuarantineWithUnknownEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
 		nodes.At(0).Kill()
@@ -306,11 +318,13 @@ func TestLockSitsOutAQuarantine(t *testing.T) {
 			a, _, nodes := two(t) // anew: the third node may still be in quarantine, where nobody would see its second flush
 			m := a.NewMutex("job", redsync.WithTries(tries))
 			onAll(nodes, (*redlocktest.Node).Flush)
+
 			start := time.Now()
 			require.ErrorIs(t, m.TryLock(), redlock.ErrQuarantined)
 			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 			require.Same(t, redsync.ErrFailed, m.LockContext(ctx))
 			cancel()
+
 			require.NoError(t, m.Lock())
 			require.Equal(t, 12*time.Second, time.Since(start).Round(time.Second))
 		}
@@ -318,21 +332,23 @@ func TestLockSitsOutAQuarantine(t *testing.T) {
 }
 
 // Programs compare ErrFailed with ==.
-func TestAContextThatEnds(t *testing.T) {
+func TestDoneContext_FailsLockButNotUnlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, _ := two(t)
 		m := locked(t, a, "job")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+
 		require.Same(t, redsync.ErrFailed, b.NewMutex("job").LockContext(ctx))
 		err := b.NewMutex("job").TryLockContext(ctx)
 		require.ErrorIs(t, err, redsync.ErrFailed)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+
 		succeeds(t)(b.NewMutex("job", redsync.WithValue(m.Value())).UnlockContext(ctx))
 	})
 }
 
-func TestValuesOfTheProgram(t *testing.T) {
+func TestGenValueFunc_ChoosesTheValueOrFailsLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, nodes := two(t)
 		made := 0
@@ -369,10 +385,12 @@ func TestNoLateDeleteOfAValueThatRecurs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1, redlock.WithKeyPrefix(""))
 		m := locked(t, redsync.Over(l), "job", valued("same"))
+
 		nodes.At(0).LoseReplies(true)
 		fails(t, redlock.ErrNoQuorum)(m.Unlock())
 		nodes.At(0).Put("job", "same", time.Hour)
 		nodes.At(0).LoseReplies(false)
+
 		time.Sleep(time.Minute)
 		locked(t, redsync.Over(l), "another")
 		requireKey(t, nodes, "job", "same", 59*time.Minute)

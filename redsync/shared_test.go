@@ -53,6 +53,7 @@ func TestALockerLastsWhileItIsUsed(t *testing.T) {
 			d.request("a")
 			time.Sleep(59 * time.Second)
 		}
+
 		m := locked(t, d.redsync("a"), "job", redsync.WithExpiry(time.Hour))
 		time.Sleep(50 * time.Minute)
 		require.NoError(t, m.Lease().Err())
@@ -70,12 +71,15 @@ func TestFewLockersAreIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newMemory(t, 1)
 		held := locked(t, d.redsync("holder"), "held", redsync.WithExpiry(time.Hour))
+
+		// At most 16 Lockers stay idle, so the 17th closes that of client 0, and client 1 still has its own.
 		for i := range 17 {
 			d.request(fmt.Sprint(i))
 			time.Sleep(time.Millisecond)
 		}
+
 		d.request("1")
-		require.Equal(t, 18, d.lockers)
+		require.Equal(t, 18, d.lockers, "the holder's, and one for each of 17 clients")
 		d.request("0")
 		require.Equal(t, 19, d.lockers)
 		require.NoError(t, held.Lease().Err())
@@ -83,7 +87,7 @@ func TestFewLockersAreIdle(t *testing.T) {
 }
 
 // Programs lock for an hour and forget the mutex, so that something happens once an hour. That takes no memory.
-func TestALockThatIsForgotten(t *testing.T) {
+func TestDroppedMutex_IsCollectedAndKeepsItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""))
 		value := locked(t, redsync.Over(l), "hourly", redsync.WithExpiry(time.Hour)).Value()
@@ -101,6 +105,7 @@ func TestClose(t *testing.T) {
 		d := newMemory(t, 1)
 		a, b := d.redsync("a"), d.redsync("a")
 		m := locked(t, a, "job", redsync.WithExpiry(time.Hour))
+
 		time.AfterFunc(time.Second, func() { _ = b.Close() })
 		require.ErrorIs(t, b.NewMutex("job").Lock(), redlock.ErrClosed)
 		require.ErrorIs(t, b.NewMutex("free").Lock(), redlock.ErrClosed)
@@ -123,6 +128,7 @@ func TestHowLongAServerMayTake(t *testing.T) {
 		require.NoError(t, try("default"))
 		require.NoError(t, try("900 ms", redsync.WithTimeoutFactor(0.015)))
 		require.ErrorIs(t, try("300 ms", redsync.WithTimeoutFactor(0.005)), redlock.ErrNoQuorum)
+
 		d.At(0).Delay(6 * time.Second)
 		require.ErrorIs(t, try("default, slower"), redlock.ErrNoQuorum)
 	})
@@ -145,12 +151,15 @@ func TestUnlockAgainAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newMemory(t, 1)
 		m := locked(t, d.redsync("a"), "job", redsync.WithExpiry(time.Hour))
+
 		d.At(0).Kill()
 		fails(t, redlock.ErrNoQuorum)(m.Unlock())
+
 		time.Sleep(3 * time.Minute)
 		d.At(0).Start()
 		d.At(0).Put("job", m.Value(), time.Hour)
 		time.Sleep(time.Second)
+
 		succeeds(t)(m.Unlock())
 		requireKey(t, d.Nodes, "job", "", 0)
 	})
@@ -178,6 +187,7 @@ func TestALockThatExpiresDuringTheCheckOfItsClient(t *testing.T) {
 			nodes := func(bool) ([]redlock.Node, error) { return d.Nodes.Nodes(), nil }
 			return over(t, &source.Pool{ID: t.Name(), Client: &busy{}, Nodes: nodes}).NewMutex("job", options...)
 		}
+
 		require.ErrorIs(t, mutex().Lock(), redsync.ErrFailed)
 		d.At(0).Put("job", "old", time.Second)
 		fails(t, redsync.ErrExtendFailed)(mutex(redsync.WithValue("old")).Extend())
@@ -189,9 +199,11 @@ func TestShutdownWaitsForTheUnlock(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l, nodes := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""), redlock.WithMaxHold(maxHold))
 			m := locked(t, redsync.Over(l), "job", redsync.WithExpiry(time.Hour))
+
 			ended := make(chan error, 1)
 			go func() { ended <- l.Shutdown(t.Context()) }()
 			time.Sleep(time.Minute)
+
 			succeeds(t)(m.Unlock())
 			unlocked := time.Now()
 			require.NoError(t, <-ended)
@@ -212,7 +224,7 @@ func TestUnlockPastTheMaxHoldOfALockThatAnotherMutexExtended(t *testing.T) {
 	})
 }
 
-func TestALockThatIsForgottenPastItsMaxHold(t *testing.T) {
+func TestDroppedMutex_IsCollectedPastItsMaxHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3, redlock.WithMaxHold(time.Second))
 		m := locked(t, redsync.Over(l), "hourly", redsync.WithExpiry(time.Hour))

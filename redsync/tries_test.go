@@ -58,6 +58,7 @@ func TestTheDelayFollowsEachFailureButTheLast(t *testing.T) {
 				locked(w.T, w.process("caller"), "connects")
 				pass(time.Second)
 				c.before(w)
+
 				var calls []int
 				require.ErrorIs(w, w.mutex("caller", redsync.WithTries(4), recorded(&calls)).Lock(), c.want)
 				require.Equal(w, c.calls, calls)
@@ -72,6 +73,7 @@ func TestADroppedConnectionCostsEachCallerOneTry(t *testing.T) {
 		locked(w.T, rs, "connects")
 		pass(time.Second)
 		w.each((*memnode.Node).DropSilently)
+
 		var all sync.WaitGroup
 		for range 5 {
 			all.Go(func() {
@@ -92,6 +94,7 @@ func TestCallersShareNoFailedTry(t *testing.T) {
 		pass(time.Second)
 		w.each((*memnode.Node).Hang)
 		time.AfterFunc(30*time.Second, func() { w.each((*memnode.Node).Resume) })
+
 		var all sync.WaitGroup
 		for range 20 {
 			all.Go(func() {
@@ -125,6 +128,7 @@ func TestAnotherCallersBackoffDoesNotPaceTheTries(t *testing.T) {
 			_, _ = l.Acquire(w.Context(), "job", redlock.WithBackoff(func(int) time.Duration { return 30 * time.Second }))
 		}()
 		pass(time.Second)
+
 		start := time.Now()
 		require.ErrorIs(w, redsync.Over(l).NewMutex("job", redsync.WithTries(10)).Lock(), redlock.ErrNoQuorum)
 		require.Less(w, time.Since(start), 10*time.Second)
@@ -151,6 +155,7 @@ func TestAConnectionIsDroppedDuringTheWait(t *testing.T) {
 func TestAWaiterKeepsItsPlaceFromTryToTry(t *testing.T) {
 	onDistantNodes(t, func(w *longLock) {
 		holder, order := w.lock(w.process("holder")), make(chan rune, 4)
+
 		var all sync.WaitGroup
 		for _, name := range "abcd" {
 			m := w.mutex(string(name), redsync.WithTries(200))
@@ -162,6 +167,7 @@ func TestAWaiterKeepsItsPlaceFromTryToTry(t *testing.T) {
 			})
 			pass(time.Second)
 		}
+
 		succeeds(w.T)(holder.Unlock())
 		all.Wait()
 		require.Equal(w, "abcd", string([]rune{<-order, <-order, <-order, <-order}))
@@ -171,6 +177,7 @@ func TestAWaiterKeepsItsPlaceFromTryToTry(t *testing.T) {
 func TestOneTryRunsAJobOnceAfterAQuarantine(t *testing.T) {
 	onDistantNodes(t, func(w *longLock) {
 		w.each((*memnode.Node).Forget)
+
 		var runs atomic.Int32
 		var all sync.WaitGroup
 		for _, host := range "abc" {
@@ -185,6 +192,7 @@ func TestOneTryRunsAJobOnceAfterAQuarantine(t *testing.T) {
 			time.Sleep(70 * time.Millisecond)
 		}
 		all.Wait()
+
 		require.EqualValues(w, 1, runs.Load())
 	})
 }
@@ -196,6 +204,7 @@ func TestAQuarantineDoesNotLengthenTheWaitForAHolder(t *testing.T) {
 			for _, n := range w.mems[:keys] {
 				n.Put("job", "holder", 8*time.Second)
 			}
+
 			start := time.Now()
 			require.ErrorIs(w, w.mutex("caller", redsync.WithTries(3), redsync.WithRetryDelay(time.Second)).Lock(), want)
 			require.Equal(w, 2*time.Second, time.Since(start).Round(time.Second))

@@ -71,16 +71,18 @@ func TestRedisReplies(t *testing.T) {
 
 	_, err = fenceredis.Do(ctx, s.c, "n", 35, "DEL", "n")
 	var stale *fence.StaleError
-	ok := errors.As(err, &stale)
-	require.True(t, ok)
+	require.ErrorAs(t, err, &stale)
 	require.Equal(t, fence.StaleError{Key: "n", Fence: 35, Highest: 36}, *stale)
+
 	_, err = fenceredis.Do(ctx, s.c, "n", 37, "INCR", "n", "too", "many")
-	require.Error(t, err)
+	require.ErrorContains(t, err, "number of arg")
 	require.NotErrorIs(t, err, fence.ErrStale)
 	_, err = fenceredis.Do(ctx, s.c, "n", 36, "DEL", "n")
 	require.ErrorIs(t, err, fence.ErrStale, "a number counts as seen also if the command failed")
+
 	_, err = fenceredis.Do(ctx, s.c, "n", 38)
 	require.ErrorContains(t, err, "no command")
+
 	require.NoError(t, s.c.Set(ctx, fenceredis.NumberKey("n"), "x", 0).Err())
 	_, err = fenceredis.Do(ctx, s.c, "n", 99, "DEL", "n")
 	require.ErrorContains(t, err, "does not contain a fencing token")
@@ -121,6 +123,7 @@ func loseAnswers(t *testing.T, s server, way *faultproxy.Proxy, c redis.Universa
 	ctx := t.Context()
 	_, err := fenceredis.Do(ctx, c, "stock", 36, "SET", "stock", 10)
 	require.NoError(t, err)
+
 	for left := 9; left > 6; left-- {
 		require.NoError(t, c.Get(ctx, "stock").Err(), "there is a connection, whose next answer is the command's")
 		way.Set(faultproxy.Fault{DropReplies: 1, DropThenReset: true})
@@ -130,6 +133,7 @@ func loseAnswers(t *testing.T, s server, way *faultproxy.Proxy, c redis.Universa
 		require.Equal(t, strconv.Itoa(left), s.c.Get(ctx, "stock").Val())
 		way.Heal()
 	}
+
 	require.NoError(t, s.c.ScriptFlush(ctx).Err())
 	got, err := fenceredis.Do(ctx, c, "stock", 36, "DECR", "stock")
 	require.NoError(t, err, "the script is sent where the server does not know it")
@@ -137,10 +141,11 @@ func loseAnswers(t *testing.T, s server, way *faultproxy.Proxy, c redis.Universa
 }
 
 // A Cluster that redirects or refuses a command has not run it. The client follows the redirection, and returns the refusal.
-func TestAClusterThatDoesNotRunTheCommand(t *testing.T) {
+func TestDo_FollowsAClustersRedirectionAndReturnsItsRefusal(t *testing.T) {
 	first, second, ctx := newServer(t), newServer(t), t.Context()
 	_, err := fenceredis.Do(ctx, second.c, "stock", 36, "SET", "stock", 10)
 	require.NoError(t, err)
+
 	do := func(reply string) error {
 		c := clusterOf(first.c.Options().Addr, 0)
 		defer c.Close()
@@ -149,10 +154,11 @@ func TestAClusterThatDoesNotRunTheCommand(t *testing.T) {
 		_, err := fenceredis.Do(ctx, c, "stock", 36, "DECR", "stock")
 		return err
 	}
+
 	require.NoError(t, do("MOVED 1 "+second.c.Options().Addr))
 	require.NoError(t, do("ASK 1 "+second.c.Options().Addr))
 	require.ErrorContains(t, do("CLUSTERDOWN The cluster is down"), "CLUSTERDOWN")
-	require.Equal(t, "8", second.c.Get(ctx, "stock").Val())
+	require.Equal(t, "8", second.c.Get(ctx, "stock").Val(), "10, less one for each of the two redirections")
 }
 
 // answering is a hook that replaces the server's NOSCRIPT with another error.
@@ -181,8 +187,10 @@ func TestCommandsThatCannotBeFenced(t *testing.T) {
 	words := append([]any{"RPUSH", "list"}, slices.Repeat([]any{"x"}, 7000)...)
 	_, err := fenceredis.Do(ctx, s.c, "list", 36, words...)
 	require.ErrorContains(t, err, "at most 7000")
+
 	_, err = fenceredis.Do(ctx, s.c, "list", 35, words[:7000]...)
 	require.NoError(t, err, "no number was raised")
+
 	pipe := s.c.Pipeline()
 	_, err = fenceredis.Do(ctx, pipe, "list", 36, "DEL", "list")
 	require.ErrorContains(t, err, "pass the client itself")

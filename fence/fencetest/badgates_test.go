@@ -52,6 +52,7 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 	if err := fence.Check(key, n); err != nil && s.violation != "takes any number" {
 		return err
 	}
+
 	key = s.key(key)
 	s.mu.Lock()
 	old, there := s.m[key]
@@ -61,6 +62,7 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 		s.mu.Lock()
 	}
 	defer s.mu.Unlock()
+
 	stale := &fence.StaleError{Key: key, Fence: n, Highest: old.n}
 	switch s.violation {
 	case "no gate":
@@ -99,6 +101,7 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 			return stale
 		}
 	}
+
 	if s.m[key] = (cell{n, value}); !there {
 		s.first[key] = n
 	}
@@ -141,6 +144,8 @@ func TestConformanceRejectsBadInput(t *testing.T) {
 		"looks first, writes later": "looking and writing are one step", "first write without a condition": "so they are for the first holders of a key",
 	}
 	noticed := make(map[string]bool)
+
+	// Each of these violations must fail a rule that needs no race.
 	for _, violation := range []string{
 		"no gate", "wants a new number for every write", "takes what changes nothing for stale", "wants the next number",
 		"remembers the last refused", "writes, then refuses", "one number for all keys", "takes any number", "32 bits", "floats", "forgets",
@@ -154,6 +159,8 @@ func TestConformanceRejectsBadInput(t *testing.T) {
 		}
 		require.True(t, found, "nobody noticed: %s", violation)
 	}
+
+	// A gap between comparing and writing must fail its own rule.
 	for violation, rule := range races {
 		i := slices.IndexFunc(cases, func(c conformance) bool { return c.name == rule })
 		for range 10 { // a race that is seen sometimes is not seen when it matters
@@ -161,7 +168,9 @@ func TestConformanceRejectsBadInput(t *testing.T) {
 		}
 		noticed[rule] = true
 	}
+
+	// A rule that no violation fails would check nothing.
 	for _, c := range cases {
-		require.True(t, noticed[c.name], "no sinner fails it: %s", c.name)
+		require.True(t, noticed[c.name], "no violation fails it: %s", c.name)
 	}
 }
