@@ -26,12 +26,14 @@ func TestHandOver_PassesInOrderWithoutANode(t *testing.T) {
 		a := w.process()
 		held := acquire(t, a, "x")
 		ctx := held.Context()
+
+		// The callers queue up one after the other. Each finds the first lease over when it gets its own.
 		var mu sync.Mutex
 		var order []int
 		for i := range protocol.MaxHandOvers {
 			w.callers.Go(func() {
 				lease := acquire(t, a, "x")
-				require.Error(t, ctx.Err())
+				require.ErrorIs(t, ctx.Err(), context.Canceled)
 				require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased)
 				mu.Lock()
 				order = append(order, i)
@@ -41,11 +43,13 @@ func TestHandOver_PassesInOrderWithoutANode(t *testing.T) {
 			})
 			synctest.Wait()
 		}
+
 		before := w.mems[0].Commands()
 		require.NoError(t, held.Release(t.Context()))
 		w.callers.Wait()
 		require.True(t, slices.IsSorted(order), "%v", order)
 		require.LessOrEqual(t, w.mems[0].Commands()-before, 3, "one real release, at the end")
+
 		synctest.Wait()
 		require.NotContains(t, w.mems[0].Keys(), "lock:x")
 	})
@@ -57,6 +61,7 @@ func TestHandOver_PassesInOrderAmongHundreds_OnRedis(t *testing.T) {
 	servers, l := onServers(t)
 	w, held := callersOnly(t), acquire(t, l, "x")
 	before := runtime.NumGoroutine()
+
 	for i := range callers {
 		w.start(i, l, named("x"), 0)
 		require.Eventually(t, func() bool {
@@ -67,6 +72,7 @@ func TestHandOver_PassesInOrderAmongHundreds_OnRedis(t *testing.T) {
 	// The first poll opens a subscription at each node. A poll's own goroutines end, and one more runs this condition.
 	require.Eventually(t, func() bool { return runtime.NumGoroutine()-before <= callers+len(servers)+1 }, 10*time.Second, time.Millisecond,
 		"the waiters' own, and one for each node")
+
 	w.release(held)
 	require.Equal(t, upTo(callers), w.order())
 	p50(t, "from grant to grant", w.gaps())
@@ -92,9 +98,11 @@ func TestHandOver_NeedsTheSameLeaseOptions(t *testing.T) {
 			l := w.connected()
 			first := acquire(t, l, "x")
 			until := first.Until()
+
 			second := locktest.NextHolder(t, l, first, func() {}, c.option)
 			require.Equal(t, c.handedOver, first.Token() == second.Token())
 			require.Equal(t, until, first.Until(), "it stays what it was")
+
 			time.Sleep(2 * time.Millisecond)
 			require.NoError(t, second.Release(t.Context()))
 		})
@@ -109,12 +117,14 @@ func TestHandOver_DoesNotWaitForTheReleasedHook(t *testing.T) {
 				time.Sleep(time.Minute)
 			}
 		}}))
+
 		lease := acquire(t, l, "x")
 		later(t, lease, time.Millisecond)
 		start := time.Now()
 		heir := acquire(t, l, "x")
 		require.Equal(t, lease.Token(), heir.Token())
 		require.Less(t, time.Since(start), 100*time.Millisecond)
+
 		require.NoError(t, heir.Release(t.Context()))
 		time.Sleep(time.Minute)
 	})
@@ -151,6 +161,7 @@ func TestHandOver_LeaksNothingToACallerThatGivesUp(t *testing.T) {
 		inWorld(t, setup{delay: rack / 2}, func(t *testing.T, w *world) {
 			a, b := w.process(), w.process()
 			held := acquire(t, a, "x")
+
 			ctx, cancel := context.WithCancel(t.Context())
 			quits := waitFor(ctx, a, "x")
 			synctest.Wait()
@@ -159,6 +170,7 @@ func TestHandOver_LeaksNothingToACallerThatGivesUp(t *testing.T) {
 				next = waitFor(t.Context(), a, "x")
 				synctest.Wait()
 			}
+
 			go cancel()
 			require.NoError(t, held.Release(t.Context()))
 			if err := <-quits; err != nil {
@@ -167,6 +179,7 @@ func TestHandOver_LeaksNothingToACallerThatGivesUp(t *testing.T) {
 			if next != nil {
 				require.NoError(t, <-next)
 			}
+
 			time.Sleep(10 * time.Millisecond)
 			w.gone("lock:x")
 			require.NoError(t, tryAcquire(t, b, "x").Release(t.Context()))
@@ -179,9 +192,11 @@ func TestAcquire_DoesNotContendWithItsOwnProcess(t *testing.T) {
 	inWorld(t, setup{delay: rack / 2}, func(t *testing.T, w *world) {
 		a := w.process()
 		held := acquire(t, a, "x", redlock.WithTTL(10*time.Second), redlock.WithoutRenewal())
+
 		before := w.mems[0].Commands()
 		require.ErrorIs(t, errOf(a.Acquire(t.Context(), "x", redlock.WithWait(500*time.Millisecond))), redlock.ErrHeld)
 		require.Equal(t, before, w.mems[0].Commands())
+
 		require.ErrorIs(t, errOf(a.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))), redlock.ErrHeld)
 		require.LessOrEqual(t, w.mems[0].Commands()-before, 10, "a poll every 667 ms, and the entry's removal")
 		require.NoError(t, held.Release(t.Context()))
@@ -193,6 +208,7 @@ func TestHandOver_ExtendsAShortLease(t *testing.T) {
 		a := w.process()
 		held := acquire(t, a, "x", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
 		got := wants(t, a, redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
+
 		time.Sleep(600 * time.Millisecond)
 		require.NoError(t, held.Release(t.Context()))
 		lease := <-got
@@ -212,6 +228,7 @@ func TestHandOver_EndsAnExtendWithErrReleased(t *testing.T) {
 			require.NoError(t, acquire(t, a, "x").Release(t.Context()))
 		})
 		synctest.Wait()
+
 		w.callers.Go(func() {
 			for {
 				if err := held.Extend(t.Context(), time.Second); err != nil {
@@ -220,6 +237,7 @@ func TestHandOver_EndsAnExtendWithErrReleased(t *testing.T) {
 				}
 			}
 		})
+
 		require.NoError(t, held.Release(t.Context()))
 		w.callers.Wait()
 	})
@@ -294,6 +312,7 @@ func TestHandOver_GoesOnWhileItSavesTime(t *testing.T) {
 			}
 		}
 		time.Sleep(500 * max(w.roundTrip, time.Millisecond))
+
 		grants, changes := w.granted(), 0
 		for i, g := range grants[1:] {
 			if g.who != grants[i].who {

@@ -100,6 +100,7 @@ func (h *kindHolder) requireNoKeys() {
 func TestLongKinds_HaveOneHolderThroughARollingRestart(t *testing.T) {
 	forEachKindHolder(t, func(t *testing.T, h *kindHolder) {
 		h.requireKeys()
+
 		for _, n := range h.mems {
 			synctest.Wait()
 			n.Forget()
@@ -107,6 +108,7 @@ func TestLongKinds_HaveOneHolderThroughARollingRestart(t *testing.T) {
 			require.NoError(t, h.lease.Err())
 		}
 		h.requireKeys()
+
 		require.NoError(t, h.lease.Release(h.ctx))
 		next, err := h.rival(100 * time.Millisecond)
 		require.NoError(t, err)
@@ -151,6 +153,7 @@ func TestLongKinds_ALostLeaseKeepsItsKeysUntilItIsReleased(t *testing.T) {
 		time.Sleep(time.Second)
 		h.mems.Resume()
 		time.Sleep(kindsMaxTTL)
+
 		require.ErrorIs(t, errOf(h.rival(0)), redlock.ErrHeld)
 		requireLost(t, h.lease.Release(h.ctx), redlock.LostNoQuorum)
 		time.Sleep(time.Second)

@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// This file is the leases whose TTL exceeds the max TTL of 10 s. longkinds_test.go has the other kinds of lock.
+// This file has the leases whose TTL exceeds the max TTL of 10 s. lease_longttl_kinds_test.go has the other kinds of lock.
 
 // lastsUntil requires that the key of the lock x expires on every node at about end.
 func (w *world) lastsUntil(end time.Time, within time.Duration) {
@@ -46,23 +46,28 @@ func TestLongTTL_KeepsItsKeysThroughARollingRestart(t *testing.T) {
 			if c.extends {
 				require.NoError(t, lease.Extend(w.ctx, ttl))
 			}
+
 			end := time.Now().Add(ttl)
 			time.Sleep(region) // a lease that renews itself has only sent its lengthening
 			w.lastsUntil(end, region)
+
+			// Each node restarts empty in turn. Meanwhile the rival stays out, and the validity stays within the max TTL.
 			for _, n := range w.mems {
 				n.Forget()
 				for range 8 {
 					time.Sleep(2 * time.Second)
 					_, err := rival.TryAcquire(w.ctx, "x")
-					require.Error(t, err)
+					require.ErrorIs(t, err, redlock.ErrHeld)
 					require.WithinRange(t, lease.Until(), time.Now().Add(6*time.Second), time.Now().Add(10*time.Second))
 				}
 			}
+
 			if c.renewed {
 				w.lastsUntil(time.Now().Add(ttl), 3400*time.Millisecond)
 			} else {
 				w.lastsUntil(end, 4*region)
 			}
+
 			require.NoError(t, lease.Release(w.ctx))
 			w.gone("lock:x")
 		})
@@ -104,9 +109,11 @@ func TestLongTTL_CostsOneMoreRoundAndTheSameRenewals(t *testing.T) {
 			start := time.Now()
 			lease := acquire(t, l, "x", redlock.WithTTL(c.ttl))
 			require.Equal(t, region, time.Since(start), "nobody waits for the second")
+
 			time.Sleep(21 * time.Second)
-			require.Len(t, w.sentBy(l), c.rounds+6)
-			require.EqualValues(t, 6, renewals.Load())
+			const renewalsDue = 6 // one every third of the max TTL
+			require.Len(t, w.sentBy(l), c.rounds+renewalsDue)
+			require.EqualValues(t, renewalsDue, renewals.Load())
 			require.NoError(t, lease.Release(w.ctx))
 		})
 	}
@@ -144,6 +151,7 @@ func TestLongTTL_RetriesItsLengtheningLikeARenewal(t *testing.T) {
 		lease := tryAcquire(t, l, "x", redlock.WithTTL(time.Hour))
 		time.Sleep(time.Second)
 		require.Positive(t, failures.Load())
+
 		w.mems.Refuse(backend.Extend, nil)
 		time.Sleep(time.Second)
 		w.lastsUntil(time.Now().Add(time.Hour), time.Second)
@@ -160,6 +168,7 @@ func TestLongTTL_KeepsUnconfirmedKeysUntilItsRelease(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
 		w.holds("lock:x", lease.Token(), 0, 1, 2)
+
 		w.callers.Go(func() {
 			time.Sleep(2 * time.Second)
 			assert.ErrorIs(t, lease.Release(w.ctx), redlock.ErrLost)
@@ -190,14 +199,17 @@ func TestLongTTL_IsLostInAnOutageAndFreedByItsRelease(t *testing.T) {
 				nested, err := l.Acquire(lease.Context(), "x", redlock.WithReentry())
 				require.NoError(t, err)
 				synctest.Wait()
+
 				fault.begin(w.mems)
 				start := time.Now()
 				<-lease.Context().Done()
 				require.Less(t, time.Since(start), 10*time.Second)
+
 				requireLost(t, nested.Release(w.ctx), redlock.LostNoQuorum)
 				if during {
 					requireLost(t, lease.Release(w.ctx), redlock.LostNoQuorum)
 				}
+
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				fault.end(w.mems)
@@ -222,6 +234,7 @@ func TestLongTTL_IsAwaitedByShutdownAfterItsEnd(t *testing.T) {
 				w.mems.Hang()
 				<-lease.Context().Done()
 				w.mems.Resume()
+
 				if releases {
 					time.AfterFunc(20*time.Second, func() { _ = lease.Release(w.ctx) })
 				}
@@ -244,10 +257,12 @@ func TestLongTTL_RetriesMoreDeletesThanFitABatch(t *testing.T) {
 		for i := range leases {
 			leases[i] = acquire(t, l, fmt.Sprint("x", i), redlock.WithTTL(time.Hour))
 		}
+
 		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
 		for _, lease := range leases {
 			require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
 		}
+
 		time.Sleep(70 * time.Second)
 		w.mems.Refuse(backend.Release, nil)
 		time.Sleep(10 * time.Second)
@@ -265,10 +280,12 @@ func TestLongTTL_RetriesADeleteThatFailsDuringAnotherRetry(t *testing.T) {
 			acquire(t, l, "x", redlock.WithTTL(time.Hour)): 10 * time.Millisecond,
 			acquire(t, l, "b"): 22 * time.Millisecond,
 		}
+
 		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
 		for lease, at := range releaseAt {
 			time.AfterFunc(at, func() { _ = lease.Release(w.ctx) })
 		}
+
 		time.Sleep(5 * time.Second)
 		w.mems.Refuse(backend.Release, nil)
 		time.Sleep(2 * time.Second)
@@ -281,6 +298,7 @@ func TestLongTTL_StopsRetryingADeleteWhenTheKeyHasExpired(t *testing.T) {
 		lease := acquire(t, w.process(), "x", redlock.WithTTL(time.Minute))
 		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
 		require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
+
 		time.Sleep(10 * time.Minute)
 		before := w.mems[0].Commands()
 		time.Sleep(time.Minute)
@@ -350,10 +368,12 @@ func TestLongTTL_GivesTheNextCallerOfALockerItsOwnTTL(t *testing.T) {
 			if c.extend > 0 {
 				require.NoError(t, first.Extend(w.ctx, c.extend))
 			}
+
 			time.AfterFunc(c.hold, func() { _ = first.Release(w.ctx) })
 			next, err := l.Acquire(w.ctx, "x", opts...)
 			require.NoError(t, err)
 			require.Equal(t, c.handedOver, next.Token() == first.Token())
+
 			time.Sleep(10 * time.Millisecond)
 			w.lastsUntil(time.Now().Add(c.ttl), 100*time.Millisecond)
 			require.NoError(t, next.Release(w.ctx))
@@ -389,12 +409,15 @@ func TestLongTTL_LeavesAnUnreachableLeaseToItsTTL(t *testing.T) {
 	l := w.connected(redlock.WithNodeTimeout(time.Second), redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost.Store(true) }}))
 	_, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour))
 	require.NoError(t, err)
+
 	require.Eventually(t, func() bool {
 		runtime.GC()
 		return lost.Load()
 	}, time.Minute, 100*time.Millisecond, "it is no longer refreshed")
+
 	_, err = l.TryAcquire(w.ctx, "x")
 	require.ErrorIs(t, err, redlock.ErrHeld)
+
 	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
 	defer cancel()
 	require.NoError(t, l.Shutdown(ctx), "nobody can release it")

@@ -33,6 +33,8 @@ func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		a := w.locker()
 		first := acquire(t, a, "x")
+
+		// Without the context of the first lease, a caller waits like any other, also with WithReentry.
 		for _, opts := range [][]redlock.LockOption{nil, {redlock.WithReentry()}} {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			start := time.Now()
@@ -44,11 +46,14 @@ func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
 			cancel()
 			require.ErrorIs(t, errOf(a.TryAcquire(t.Context(), "x", opts...)), redlock.ErrHeld)
 		}
+
+		// With that context it would wait for itself, so it is refused at once.
 		require.Zero(t, took(func() {
 			_, err := a.Acquire(first.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrConfig)
 			require.NotErrorIs(t, err, redlock.ErrHeld)
 		}))
+
 		time.Sleep(time.Second)
 		w.holds("lock:x", first.Token(), 0, 1, 2)
 		require.NoError(t, first.Err())
@@ -73,6 +78,7 @@ func TestWithReentry_FreesTheLockWithTheLastRelease(t *testing.T) {
 			outer := acquire(t, a, "x")
 			synctest.Wait()
 			acquires := a.count(backend.Acquire)
+
 			inner := nested(t, a, outer)
 			all := []*redlock.Lease{outer, inner, nested(t, a, inner)}
 			require.Equal(t, acquires, a.count(backend.Acquire), "a nested lease asks nobody")
@@ -82,16 +88,19 @@ func TestWithReentry_FreesTheLockWithTheLastRelease(t *testing.T) {
 				require.NoError(t, le.Err())
 				require.Equal(t, outer.Token(), le.Token())
 				require.Contains(t, w.mems[0].Keys(), "lock:x")
+
 				require.NoError(t, le.Release(t.Context()))
 				require.ErrorIs(t, le.Err(), redlock.ErrReleased)
 				require.ErrorIs(t, context.Cause(ctx), redlock.ErrReleased)
 				require.ErrorIs(t, le.Release(t.Context()), redlock.ErrReleased)
 				require.ErrorIs(t, le.Extend(t.Context(), time.Second), redlock.ErrReleased)
 				require.ErrorIs(t, context.Cause(le.Context()), redlock.ErrReleased)
+
 				for _, other := range order[i+1:] {
 					require.NoError(t, all[other].Err())
 				}
 			}
+
 			w.gone("lock:x")
 		})
 	}
@@ -102,6 +111,7 @@ func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
 		a := w.spy()
 		outer := acquire(t, a, "x", redlock.WithTTL(4*time.Second), redlock.WithoutRenewal())
 		until := outer.Until()
+
 		for _, ttl := range []time.Duration{time.Second, 8 * time.Second} {
 			inner := nested(t, a, outer, redlock.WithTTL(ttl), redlock.WithRenewal(), redlock.WithLabel("inner"))
 			require.Equal(t, until, inner.Until())
@@ -110,9 +120,11 @@ func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
 			require.Equal(t, until, outer.Until())
 		}
 		require.Zero(t, a.count(backend.Extend))
+
 		for _, opt := range []redlock.LockOption{redlock.WithMaxHold(time.Second), redlock.WithMinHold(time.Second)} {
 			require.ErrorIs(t, errOf(a.Acquire(outer.Context(), "x", redlock.WithReentry(), opt)), redlock.ErrConfig)
 		}
+
 		inner := nested(t, a, outer)
 		require.NoError(t, inner.Extend(t.Context(), 8*time.Second))
 		require.Equal(t, inner.Until(), outer.Until(), "there is one validity")
@@ -134,12 +146,14 @@ func TestWithReentry_SharesOneRenewal(t *testing.T) {
 			require.Equal(t, until, outer.Until(), "a nested TTL of %v changes nothing", ttl)
 			all = append(all, inner)
 		}
+
 		time.Sleep(30500 * time.Millisecond)
 		require.InDelta(t, 3*30, a.count(backend.Extend), 6, "one extend per second and node")
 		for _, lease := range all {
 			require.NoError(t, lease.Err())
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
 		synctest.Wait()
 		sent := a.count(backend.Extend)
 		time.Sleep(time.Hour)
@@ -154,6 +168,7 @@ func TestWithReentry_LosesAllLeasesTogether(t *testing.T) {
 		outer := acquire(t, a, "x", redlock.WithTTL(time.Second))
 		inner := nested(t, a, outer)
 		octx, ictx := outer.Context(), inner.Context()
+
 		w.mems.Kill()
 		time.Sleep(time.Second)
 		for _, ctx := range []context.Context{octx, ictx} {
@@ -191,12 +206,15 @@ func TestWithReentry_HandsOverWithTheLastRelease(t *testing.T) {
 		inner := nested(t, a, outer)
 		got := wants(t, a, redlock.WithReentry())
 		synctest.Wait()
+
 		require.NoError(t, outer.Release(t.Context()))
 		synctest.Wait()
 		require.Empty(t, got)
+
 		require.NoError(t, inner.Release(t.Context()))
 		next := <-got
 		require.Equal(t, outer.Token(), next.Token(), "it was handed over")
+
 		for _, old := range []*redlock.Lease{outer, inner} {
 			require.ErrorIs(t, old.Release(t.Context()), redlock.ErrReleased)
 		}

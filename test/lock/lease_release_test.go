@@ -28,16 +28,19 @@ func TestP07_Release_SucceedsWithOneNodeDown(t *testing.T) {
 		var r recorder
 		lease := acquire(t, w.connected(r.hooks()), "x")
 		synctest.Wait()
+
 		w.mems[2].Kill()
 		require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), 250*time.Millisecond)
 		synctest.Wait()
 		w.holds("lock:x", "", 0, 1)
+
 		h := r.read()
 		require.NotEmpty(t, h.down)
 		require.Equal(t, "mem2", h.down[0].Node)
 		require.Error(t, h.down[0].Err)
 		require.Len(t, h.released, 1)
 		require.NoError(t, h.released[0].Err)
+
 		for _, err := range []error{lease.Release(t.Context()), lease.Extend(t.Context(), time.Second), lease.Err(), context.Cause(lease.Context())} {
 			require.ErrorIs(t, err, redlock.ErrReleased)
 			require.NotErrorIs(t, err, redlock.ErrLost)
@@ -54,15 +57,18 @@ func TestP07_Release_FailsWithErrLostAfterTheExpiry(t *testing.T) {
 				w.mems.Delay(time.Millisecond)
 				lease := acquire(t, l, "x", redlock.WithTTL(300*time.Millisecond), redlock.WithoutRenewal())
 				time.Sleep(500 * time.Millisecond)
+
 				var next *redlock.Lease
 				if by, ok := map[string]acquirer{"another Locker": w.locker(), "the same Locker": l}[successor]; ok {
 					next = acquire(t, by, "x")
 					require.NotEqual(t, lease.Token(), next.Token())
 				}
+
 				before, start := l.count(backend.Release), time.Now()
 				err := lease.Release(t.Context())
 				require.Equal(t, start, time.Now(), "at once, without a retry")
 				requireLost(t, err, redlock.LostExpired)
+
 				synctest.Wait()
 				h := r.read()
 				require.Len(t, h.lost, 1)
@@ -70,12 +76,15 @@ func TestP07_Release_FailsWithErrLostAfterTheExpiry(t *testing.T) {
 				require.ErrorIs(t, h.released[0].Err, redlock.ErrLost)
 				require.Negative(t, h.released[0].Left)
 				require.Equal(t, err, lease.Release(t.Context()), "the same again")
+
+				// The stale release leaves the key of the successor alone.
 				for _, pause := range []time.Duration{time.Second, time.Minute} { // before a renewal could restore a key, and long after
 					if time.Sleep(pause); next != nil {
 						w.holds("lock:x", next.Token(), upTo(nodes)...)
 					}
 				}
 				require.LessOrEqual(t, l.count(backend.Release)-before, nodes, "one round at most")
+
 				if next != nil {
 					require.NoError(t, next.Err())
 					require.NoError(t, next.Release(t.Context()))
@@ -95,12 +104,14 @@ func TestP07_Release_FailsWithErrLostWhenAMajorityLacksTheKey(t *testing.T) {
 			w.warm(c)
 			lease := acquire(t, c, "x", redlock.WithTTL(time.Second))
 			time.Sleep(100 * time.Millisecond)
+
 			w.mems[:2].Delete("lock:x")
 			trip := 2 * time.Millisecond
 			if noticed {
 				<-lease.Context().Done()
 				trip = 0
 			}
+
 			var err error
 			require.LessOrEqual(t, took(func() { err = lease.Release(t.Context()) }), trip)
 			requireLost(t, err, redlock.LostTaken)
@@ -322,12 +333,14 @@ func TestRelease_CanBeRetriedAfterErrNoQuorum_OnRedis(t *testing.T) {
 	t.Parallel()
 	servers, l := onServers(t)
 	lease := acquire(t, l, "x")
+
 	for _, s := range servers {
 		s.Stop()
 	}
 	err := lease.Release(t.Context())
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorIs(t, lease.Err(), redlock.ErrReleased)
+
 	for _, s := range servers {
 		s.Cont()
 	}
@@ -372,10 +385,12 @@ func TestRelease_QuotesServersThatRefuseIt_OnRedis(t *testing.T) {
 			const ttl = 2 * time.Second
 			l := servers.connected(t, redlock.WithTTL(ttl))
 			lease := acquire(t, l, "x")
+
 			for _, s := range servers[:2] {
 				require.Eventually(t, func() bool { return s.admin.Exists(t.Context(), "lock:x").Val() == 1 }, 5*time.Second, time.Millisecond)
 				c.fault(t, s)
 			}
+
 			at := time.Now()
 			err := lease.Release(t.Context())
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -385,6 +400,8 @@ func TestRelease_QuotesServersThatRefuseIt_OnRedis(t *testing.T) {
 			require.ErrorContains(t, err, c.word)
 			require.ErrorIs(t, lease.Err(), redlock.ErrReleased)
 			require.Error(t, lease.Context().Err())
+
+			// Nothing renews the keys that could not be deleted.
 			for _, s := range servers[:2] {
 				most := max(0, ttl-time.Since(at)) + 50*time.Millisecond // before the question, whose answer may be late
 				require.LessOrEqual(t, s.admin.PTTL(t.Context(), "lock:x").Val(), most, "not extended")
@@ -397,13 +414,15 @@ func TestRelease_QuotesServersThatRefuseIt_OnRedis(t *testing.T) {
 func TestP07_Release_SucceedsForOneOfManyCallers(t *testing.T) {
 	w := newWorld(t, setup{}) // real time: the goroutines are to meet as they will
 	c := w.spy()
-	for range 50 {
+	const leases, callers = 50, 10
+	for range leases {
 		lease := acquire(t, c, "x")
 		until := lease.Until()
+
 		var done, again atomic.Int32
 		start := make(chan struct{})
 		var wg sync.WaitGroup
-		for range 10 {
+		for range callers {
 			wg.Go(func() {
 				<-start
 				switch err := lease.Release(t.Context()); {
@@ -416,13 +435,15 @@ func TestP07_Release_SucceedsForOneOfManyCallers(t *testing.T) {
 		}
 		close(start)
 		wg.Wait()
+
 		require.EqualValues(t, 1, done.Load())
-		require.EqualValues(t, 9, again.Load())
+		require.EqualValues(t, callers-1, again.Load())
 		require.Equal(t, until, lease.Until(), "it stays what it was…")
 		require.ErrorIs(t, lease.Err(), redlock.ErrReleased, "…and Err tells")
 	}
+
 	require.NoError(t, c.Close()) // what is behind the callers' backs is over then
-	require.LessOrEqual(t, c.count(backend.Release), 50*3, "one release per lease and node")
+	require.LessOrEqual(t, c.count(backend.Release), leases*len(w.mems), "one release per lease and node")
 }
 
 func TestP08_Release_IsNotUndoneByARenewalInFlight(t *testing.T) {
@@ -438,6 +459,7 @@ func TestP08_Release_IsNotUndoneByARenewalInFlight(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 		}
+
 		require.Greater(t, l.count(backend.Extend), rounds*3/5, "renewals were in flight")
 		require.Empty(t, r.read().lost)
 		require.Empty(t, r.read().failed)
@@ -451,17 +473,20 @@ func TestP08_Release_NeitherWaitsForASilentNodeNorLeavesItAKey(t *testing.T) {
 				l := open(w)
 				w.mems[:4].Delay(2 * time.Millisecond)
 				o.begin(w.mems[4:])
+
 				var acquires, releases []time.Duration
 				for range 100 {
 					var lease *redlock.Lease
 					acquires = append(acquires, took(func() { lease = acquire(t, l, "x") }))
 					releases = append(releases, took(func() { require.NoError(t, lease.Release(t.Context())) }))
 				}
+
 				for _, all := range [][]time.Duration{acquires, releases} {
 					slices.Sort(all)
 					require.LessOrEqual(t, all[94], 60*time.Millisecond, "p95")
 					require.LessOrEqual(t, all[99], 250*time.Millisecond, "the node timeout")
 				}
+
 				o.end(w.mems[4:])
 				time.Sleep(time.Second)
 				w.gone("lock:x")

@@ -28,9 +28,11 @@ func TestP09_Extend_LengthensAndNeverShortens(t *testing.T) {
 		lease := acquire(t, w.connected(), "x", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		long := lease.Until()
-		require.InDelta(t, 4.948, time.Until(long).Seconds(), 0.001)
+		require.InDelta(t, 4.948, time.Until(long).Seconds(), 0.001, "5 s, less the allowance for drift")
+
 		require.NoError(t, lease.Extend(t.Context(), time.Second))
 		require.Equal(t, long, lease.Until())
+
 		require.ErrorIs(t, lease.Extend(t.Context(), redlock.Forever), redlock.ErrConfig)
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrReleased)
@@ -44,11 +46,13 @@ func TestP09_Extend_KeepsTheOldValidityWithoutAQuorum(t *testing.T) {
 			lease := acquire(t, l, "x", redlock.WithTTL(5*time.Second), redlock.WithoutRenewal())
 			synctest.Wait()
 			until := lease.Until()
+
 			w.mems[:2].Hang()
 			require.ErrorIs(t, lease.Extend(t.Context(), 5*time.Second), redlock.ErrNoQuorum)
 			require.Equal(t, until, lease.Until())
 			require.NoError(t, lease.Err())
 			w.holds("lock:x", lease.Token(), 0, 1, 2)
+
 			w.mems.Resume()
 			time.Sleep(pause)
 			w.holds("lock:x", lease.Token(), 0, 1, 2)
@@ -84,13 +88,16 @@ func TestP09_Extend_FailsWhenItsAnswersComeTooLate(t *testing.T) {
 			l := w.spy(redlock.WithNodeTimeout(c.timeout))
 			lease := acquire(t, l, "x", redlock.WithTTL(ttl), redlock.WithoutRenewal())
 			until := lease.Until()
+
 			w.mems.Delay(c.delay)
 			for i := range w.mems {
 				l.fault(i, fault{only: []backend.Op{backend.Extend}, late: c.late})
 			}
+
 			err := lease.Extend(t.Context(), ttl)
 			require.True(t, errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrNoQuorum), "%v", err)
 			require.Equal(t, until, lease.Until(), "the old validity stands")
+
 			if c.timeout < ttl {
 				time.Sleep(time.Until(until))
 			}
@@ -122,6 +129,7 @@ func TestRenewal_SurvivesTwoFailures(t *testing.T) {
 			var r recorder
 			lease := acquire(t, w.locker(r.hooks()), "x", redlock.WithTTL(ttl))
 			synctest.Wait()
+
 			o.begin(w.mems)
 			time.Sleep(ttl*2/3 + ttl/12) // the times of two renewals, and of what the second waits for
 			o.end(w.mems)
@@ -186,9 +194,11 @@ func TestRenewal_SurvivesAStallOfTheOnlyServer(t *testing.T) {
 			inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 				lease := acquire(t, w.locker(), "x")
 				until := lease.Until()
+
 				time.AfterFunc(3*time.Second, func() { c.begin(w.mems[0]) })
 				time.Sleep(ends)
 				c.end(w.mems[0])
+
 				time.Sleep(c.within)
 				synctest.Wait()
 				require.True(t, lease.Until().After(until), "%s until %v", name, ends)
@@ -212,10 +222,12 @@ func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 			l := w.locker(redlock.WithHooks(redlock.Hooks{NodeUp: func(redlock.NodeEvent) { back <- struct{}{} }}))
 			lease := acquire(t, l, "x")
 			until := lease.Until()
+
 			w.mems[0].RefuseNew(true)
 			w.mems[0].Reset()
 			time.Sleep(away)
 			w.mems[0].RefuseNew(false)
+
 			<-back
 			letDueRenewalsRun()
 			require.True(t, lease.Until().After(until), "back after %v", away)
@@ -231,11 +243,13 @@ func TestRenewal_AsksAReturnedNodeWhileAnotherHangs(t *testing.T) {
 		lease := acquire(t, l, "x")
 		synctest.Wait()
 		until := lease.Until()
+
 		w.mems[0].RefuseNew(true)
 		w.mems[0].Reset()
 		w.mems[1].Hang()
 		defer w.mems.Resume()
 		time.Sleep(5 * time.Second) // the first renewal is still out
+
 		w.mems[0].RefuseNew(false)
 		<-back
 		letDueRenewalsRun()
@@ -250,6 +264,7 @@ func TestRenewal_RestoresAKeyOnAMinorityOnly(t *testing.T) {
 		a, b := w.locker(), w.locker()
 		lease := acquire(t, a, "x")
 		random := rand.New(rand.NewPCG(1, 2))
+
 		for range 50 {
 			w.mems[random.IntN(3)].Delete("lock:x")
 			// Three renewals, at the least: a node that lost the key counts again after
@@ -258,6 +273,7 @@ func TestRenewal_RestoresAKeyOnAMinorityOnly(t *testing.T) {
 			require.NoError(t, lease.Err())
 			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 		}
+
 		w.mems[:2].Delete("lock:x")
 		at := time.Now()
 		<-lease.Context().Done()
@@ -343,6 +359,7 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 			},
 			Lost: func(redlock.LostEvent) { lost.Add(1) },
 		}))
+
 		w.mems.Delay(time.Millisecond) // far enough away for eight pipelines
 		held := make([]*redlock.Lease, leases)
 		for i := range held {
@@ -353,8 +370,10 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 			})
 		}
 		w.callers.Wait()
+
 		w.mems.Delay(90 * time.Millisecond) // three batches, as some pipelines need, take longer than a node timeout
 		time.Sleep(2 * ttl)
+
 		require.Zero(t, lost.Load())
 		require.Zero(t, failed.Load())
 		require.Greater(t, renewed.Load(), int32(2*leases))
@@ -371,10 +390,13 @@ func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 	var d recorder
 	const long = 10 * time.Second
 	c := w.locker(d.hooks(), redlock.WithNodeTimeout(long/5))
-	leases := make([]*redlock.Lease, 250)
+	const shortLeases, longLeases = 200, 50
+	leases := make([]*redlock.Lease, shortLeases+longLeases)
 	for i := range leases {
-		leases[i] = acquire(t, c, fmt.Sprint("name", i), redlock.WithTTL([]time.Duration{time.Second, long}[i/200]))
+		leases[i] = acquire(t, c, fmt.Sprint("name", i), redlock.WithTTL([]time.Duration{time.Second, long}[i/shortLeases]))
 	}
+
+	// Eight goroutines keep the only processor busy.
 	before := runtime.GOMAXPROCS(1)
 	var stop atomic.Bool
 	var busy sync.WaitGroup
@@ -384,6 +406,7 @@ func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 			}
 		})
 	}
+
 	wrong, renewals := 0, 0
 	for start := time.Now(); time.Since(start) < long/2 || renewals == 0 && time.Since(start) < long; runtime.Gosched() {
 		renewals = len(d.read().renewed)
@@ -399,16 +422,18 @@ func TestRenewal_GoesOnBesideBusyGoroutines(t *testing.T) {
 			}
 		}
 	}
+
 	stop.Store(true)
 	busy.Wait()
 	runtime.GOMAXPROCS(before)
+
 	require.Zero(t, wrong, "valid in the holder's eyes, gone on the nodes")
 	for _, lease := range leases {
 		if lease.Err() == nil {
 			require.NoError(t, lease.Release(t.Context()))
 		}
 	}
-	t.Logf("%d renewals, %d of 250 leases lost", renewals, len(d.read().lost))
+	t.Logf("%d renewals, %d of %d leases lost", renewals, len(d.read().lost), len(leases))
 	require.Positive(t, renewals, "while the goroutines were busy")
 }
 
@@ -455,8 +480,10 @@ func TestRenewal_GoesOnBesideTwoThousandWaiters(t *testing.T) {
 		crowd := new(crowd)
 		l := w.spy(crowd.hooks())
 		lease := acquire(t, l, "x", redlock.WithTTL(time.Second))
+
 		crowd.join(t, l.Locker, 2000)
 		time.Sleep(time.Minute)
+
 		require.NoError(t, lease.Err())
 		require.Less(t, l.count(backend.Acquire), 3*60*100, "they queue up in the process instead of all asking the nodes")
 		require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), 200*time.Millisecond)
@@ -481,10 +508,12 @@ func TestRenewal_GoesOnWhenTheApplicationsPoolIsFull_OnRedis(t *testing.T) {
 		}
 		nodes = append(nodes, redlock.Client(shared))
 	}
+
 	const ttl = 3 * time.Second
 	l := newLocker(t, nodes, crowd.hooks(), redlock.WithNodeTimeout(ttl/3))
 	require.NoError(t, l.Init(t.Context()))
 	lease := acquire(t, l, "x", redlock.WithTTL(ttl))
+
 	crowd.join(t, l, 2000)
 	require.False(t, closesWithin(lease.Context().Done(), ttl+ttl/3))
 	require.NoError(t, lease.Err())
@@ -500,6 +529,7 @@ func TestRenewal_ComesEarlyOnceAfterARefusal(t *testing.T) {
 		lease := acquire(t, l, "x")
 		time.Sleep(3 * time.Second)
 		require.EqualValues(t, 1, rounds.Load())
+
 		for range 300 { // nor does a node that keeps losing the key speed up every round
 			w.mems[2].Delete("lock:x")
 			time.Sleep(100 * time.Millisecond)

@@ -54,11 +54,13 @@ func TestP04_Lease_StaysWhileItsEndIsAwaited(t *testing.T) {
 			lease := acquire(t, l, "x")
 			context.AfterFunc(lease.Context(), func() { close(told) })
 		}()
+
 		for range 5 {
 			runtime.GC()
 			time.Sleep(5 * time.Second)
 		}
 		require.False(t, isClosed(told), "a lease ended on whose end somebody relies")
+
 		synctest.Wait()
 		w.mems.Delete("lock:x")
 		<-told
@@ -88,7 +90,7 @@ func TestP06_Err_ReportsTheLossBeforeAnyTimer(t *testing.T) {
 		ctx := lease.Context()
 		require.NoError(t, ctx.Err())
 		time.Sleep(2 * time.Second)
-		require.Error(t, ctx.Err(), "although no timer has fired yet")
+		require.ErrorIs(t, ctx.Err(), context.Canceled, "although no timer has fired yet")
 		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
 	})
@@ -111,11 +113,13 @@ func TestLease_EndsOnlyWhenTheWallClockStepsForward(t *testing.T) {
 		clock := newMovedClock()
 		l := w.connected(redlock.WithClock(clock))
 		lease := acquire(t, l, "x")
+
 		for range 5 {
 			clock.move(-time.Hour, 0)
 			time.Sleep(20 * time.Second)
 			require.NoError(t, lease.Err())
 		}
+
 		require.NoError(t, lease.Extend(t.Context(), 10*time.Second))
 		start := time.Now()
 		require.ErrorIs(t, errOf(l.Acquire(t.Context(), "x", redlock.WithWait(3*time.Second))), redlock.ErrHeld)
@@ -176,12 +180,14 @@ func TestLease_IsLostAfterTheMachineWasSuspended(t *testing.T) {
 			theirs := acquire(t, w.locker(), "x")
 			synctest.Wait()
 			require.NoError(t, lease.Err())
+
 			clock.move(c.wall, c.boot)
 			require.ErrorIs(t, lease.Err(), redlock.ErrLost, "at once, not when a timer fires")
-			require.Error(t, lease.Context().Err())
+			require.ErrorIs(t, lease.Context().Err(), context.Canceled)
 			require.ErrorIs(t, context.Cause(lease.Context()), redlock.ErrLost)
 			require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrLost)
 			require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+
 			time.Sleep(time.Second)
 			w.holds("lock:x", theirs.Token(), 0, 1, 2)
 			require.NoError(t, theirs.Release(t.Context()))
@@ -193,6 +199,8 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	opts := withTTLs(3 * time.Second)
+
+	// The child holds the lock, and reports every millisecond whether its lease is valid.
 	if addrs, isChild := childAddrs(); isChild {
 		lease := acquire(t, overAddrs(t, addrs, opts...), "x")
 		for look := time.NewTicker(time.Millisecond); ; <-look.C {
@@ -204,6 +212,7 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 			fmt.Println("valid", at) // it was at a time after this
 		}
 	}
+
 	servers := startServers(t, 3)
 	l := servers.connected(t, opts...)
 	c := startChild(t, servers.addrs())
@@ -211,10 +220,12 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 		_, ok := c.next("valid")
 		require.True(t, ok)
 	}
+
 	require.NoError(t, c.Process.Signal(posix.SIGSTOP))
 	lease := acquire(t, l, "x", redlock.WithWait(10*time.Second))
 	ours := time.Now().UnixNano()
 	require.NoError(t, c.Process.Signal(posix.SIGCONT))
+
 	lost := false
 	for c.lines.Scan() {
 		var at int64
@@ -226,6 +237,7 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 		}
 	}
 	require.True(t, lost)
+
 	require.NoError(t, lease.Err(), "what the other does when it wakes is nothing to us")
 	require.NoError(t, lease.Release(t.Context()))
 }
@@ -233,6 +245,7 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 // A clock that jumps ahead at any one of its readings makes no call last longer than it
 // may, and gives out no lease that is over.
 func TestLease_IsNeverReturnedExpiredAfterAClockJump(t *testing.T) {
+	// Each call runs begin where the jumps are to start.
 	calls := map[string]func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()){
 		"Acquire": func(t *testing.T, l *redlock.Locker, c *jumpClock, begin func()) {
 			begin()
@@ -271,20 +284,24 @@ func TestLease_IsNeverReturnedExpiredAfterAClockJump(t *testing.T) {
 			}
 		},
 	}
+
 	for name, call := range calls {
 		for _, nodes := range firstOrAll(t, 1, 3) {
 			t.Run(fmt.Sprintf("%s over %d", name, nodes), func(t *testing.T) {
+				// The clock jumps at its first reading, then at its second, and so on until the call needs fewer readings.
 				for at, came := 1, true; came; at++ {
 					for _, stays := range []bool{false, true} {
 						inWorld(t, setup{nodes: nodes}, func(t *testing.T, w *world) {
 							c := &jumpClock{}
 							l := w.connected(redlock.WithClock(c))
+
 							var began time.Time
 							call(t, l, c, func() {
 								synctest.Wait()
 								c.begin(at, stays)
 								began = time.Now()
 							})
+
 							came = c.end()
 							require.LessOrEqual(t, time.Since(began), time.Second+locktest.NodeTimeoutOf(l), "reading %d, stays: %v", at, stays)
 						})
@@ -303,6 +320,7 @@ func TestWithTTL_StoresOrRefusesExtremeDurations(t *testing.T) {
 			requireConfig(t, errOf(a.TryAcquire(t.Context(), "x", redlock.WithTTL(ttl))), "10ms")
 		}
 		require.Empty(t, a.sent)
+
 		lease := acquire(t, a, "x", redlock.WithTTL(year), redlock.WithoutRenewal())
 		time.Sleep(time.Millisecond) // the third node may be asked after the verdict
 		for _, n := range w.mems {
@@ -310,6 +328,7 @@ func TestWithTTL_StoresOrRefusesExtremeDurations(t *testing.T) {
 			require.True(t, ok)
 			require.InDelta(t, year, ttl, float64(time.Second), "stored exactly")
 		}
+
 		for _, ttl := range []time.Duration{0, -1, 10*year + 1, 1<<63 - 1} {
 			requireConfig(t, lease.Extend(t.Context(), ttl))
 		}
@@ -336,19 +355,23 @@ func TestP10_WithMaxHold_EndsTheLeaseAndLeavesTheKey(t *testing.T) {
 			if synctest.Wait(); waits {
 				got = wants(t, w.locker(), redlock.WithTTL(time.Second))
 			}
+
 			<-lease.Context().Done()
 			require.Equal(t, 5*time.Second, time.Since(start))
 			requireLost(t, lease.Err(), redlock.LostMaxHold)
 			requireLost(t, context.Cause(lease.Context()), redlock.LostMaxHold, "max hold")
+
 			synctest.Wait()
 			_, ttl, ok := w.mems[0].Get("lock:x")
 			require.True(t, ok, "its holder may still work")
 			require.LessOrEqual(t, ttl, time.Second)
+
 			if !waits {
 				got = wants(t, l, redlock.WithTTL(time.Second))
 			}
 			next := <-got
 			require.LessOrEqual(t, time.Since(start), 6200*time.Millisecond)
+
 			time.Sleep(time.Duration(testmain.Share(t, 60)) * time.Minute)
 			require.NoError(t, next.Err(), "without a max hold there is no end")
 			require.NoError(t, next.Release(t.Context()))
@@ -380,6 +403,7 @@ func TestWithMinHold_KeepsLateHostsOut(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 			require.ErrorIs(t, lease.Err(), redlock.ErrReleased)
 		}
+
 		require.Equal(t, 1, ran)
 		time.Sleep(time.Second)
 		w.gone("lock:job")

@@ -31,6 +31,7 @@ func TestP10_Close_EndsLeasesAndWaitsAndLeavesTheKeys(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
+
 		require.NoError(t, l.Close())
 		require.NoError(t, l.Close())
 		require.ErrorIs(t, <-waiter, redlock.ErrClosed)
@@ -55,6 +56,8 @@ func TestClose_EndsEveryContextAtAnyMoment(t *testing.T) {
 				lease.Context()
 				held = append(held, lease)
 			}
+
+			// The clock closes the Locker at one of its readings, a later one in each run.
 			synctest.Wait()
 			c.at.Store(int64(readings + 1))
 			c.l.Store(l)
@@ -62,12 +65,14 @@ func TestClose_EndsEveryContextAtAnyMoment(t *testing.T) {
 			if came = c.n.Load() > int64(readings); !came {
 				return
 			}
+
 			<-c.over
 			for _, lease := range held {
 				assert.True(t, isClosed(lease.Context().Done()), "reading %d: Close has returned, and the Context of %v is not done", readings+1, lease.Names())
 			}
 		})
 	}
+
 	require.Greater(t, readings, 10)
 }
 
@@ -75,6 +80,7 @@ func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
 	w := newWorld(t, setup{})
 	l, to := w.connected(), w.list()
 	require.NoError(t, l.Close())
+
 	verbs := map[string]func() error{
 		"Inspect":         func() error { _, err := l.Inspect(t.Context(), "x"); return err },
 		"Break":           func() error { return l.Break(t.Context(), "x", "3723d0c0-7e52-47d6-93de-dba9dbdabe60") },
@@ -86,6 +92,7 @@ func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
 		"Reconfigure":     func() error { return l.Reconfigure(t.Context(), to) },
 		"UndoReconfigure": func() error { return l.UndoReconfigure(t.Context(), to) },
 	}
+
 	for name, verb := range verbs {
 		for range 20 { // the pipelines and the Locker say it, in any order
 			err := verb()
@@ -93,6 +100,7 @@ func TestClose_MakesAdminCallsFailWithErrClosed(t *testing.T) {
 			require.NotErrorIs(t, err, redlock.ErrNoQuorum, name)
 		}
 	}
+
 	for _, r := range l.Check(t.Context()) {
 		require.False(t, r.OK)
 		require.Contains(t, r.Findings[0].Do, "make another Locker")
@@ -128,9 +136,11 @@ func TestShutdown_LeavesNoKeyAtAnyMoment(t *testing.T) {
 					}
 				})
 			}
+
 			time.Sleep(at)
 			require.NoError(t, old.Shutdown(t.Context()))
 			w.callers.Wait()
+
 			lease, err := next.AcquireAll(t.Context(), []string{"x", "y"}, redlock.WithWait(0))
 			require.NoError(t, err, at)
 			require.NoError(t, lease.Release(t.Context()))
@@ -147,12 +157,14 @@ func TestShutdown_ReachesAllGroups(t *testing.T) {
 			groups = append(groups, l)
 		}
 		sharded := redlock.Shard(groups...)
+
 		ended := make(chan error, len(groups))
 		for _, l := range groups {
 			go func() {
 				ended <- l.Do(t.Context(), "x", func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
 			}()
 		}
+
 		time.Sleep(time.Second)
 		require.NoError(t, sharded.Shutdown(t.Context()))
 		for range groups {
@@ -213,6 +225,7 @@ func TestShutdown_WaitsForHoldersAndPassesTheLockOn(t *testing.T) {
 					finished = time.Now()
 				})
 			})
+
 			time.Sleep(time.Second)
 			w.callers.Go(func() { _, waited = old.Acquire(t.Context(), "x") })
 			time.Sleep(time.Second)
@@ -376,6 +389,7 @@ func TestShutdown_ShowsInTheContextOfDoOnceAcquiresAreRefused(t *testing.T) {
 					})
 				})
 			}
+
 			time.Sleep(time.Second)
 			require.NoError(t, old.Shutdown(t.Context()))
 			w.callers.Wait()
@@ -455,7 +469,7 @@ func TestShutdown_StillEndsALeaseThatWasNestedMeanwhile(t *testing.T) {
 		require.NoError(t, old.Close())
 		<-finishing.Done()
 		require.ErrorIs(t, context.Cause(finishing), redlock.ErrLost)
-		require.Error(t, <-ended)
+		require.ErrorIs(t, <-ended, redlock.ErrClosed)
 		require.ErrorIs(t, errOf(old.Acquire(context.WithoutCancel(finishing), "x")), redlock.ErrClosed)
 	})
 }
@@ -530,8 +544,10 @@ func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 					<-t.Context().Done()
 				}
 			}
+
 			require.NoError(t, w.locker().Do(t.Context(), "x", nothing, redlock.WithSchedule(hookedSchedule(func() {}))))
 			time.Sleep(time.Hour)
+
 			l := w.locker(redlock.WithHooks(redlock.Hooks{
 				AcquireStart: func(ctx context.Context, _ string) context.Context { hangIn("AcquireStart"); return ctx },
 				AcquireDone:  func(context.Context, redlock.AcquireEvent) { hangIn("AcquireDone") },
@@ -540,6 +556,8 @@ func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 			if where == "Backoff" {
 				w.mems[0].Refuse(backend.Acquire, errors.New("ERR not now"))
 			}
+
+			// Shutdown begins once the call hangs.
 			go l.Do(t.Context(), "x", nothing, redlock.WithBackoff(func(int) time.Duration { hangIn("Backoff"); return time.Second }), redlock.WithSchedule(hookedSchedule(func() {
 				if _, _, held := w.mems[0].Get("lock:x"); held {
 					hangIn("Schedule")

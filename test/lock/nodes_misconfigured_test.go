@@ -53,7 +53,7 @@ func TestP02_Acquire_FailsWithErrConfigOnAForeignSeal(t *testing.T) {
 }
 
 func TestCheck_WarnsOfAnEvenNumberOfNodes(t *testing.T) {
-	inWorld(t, setup{nodes: 4}, func(t *testing.T, w *world) {
+	inCase(t, "four nodes get the warning", setup{nodes: 4}, func(t *testing.T, w *world) {
 		found := false
 		for _, r := range w.locker().Check(t.Context()) {
 			for _, f := range r.Findings {
@@ -62,7 +62,8 @@ func TestCheck_WarnsOfAnEvenNumberOfNodes(t *testing.T) {
 		}
 		require.True(t, found)
 	})
-	inWorld(t, setup{nodes: 2}, func(t *testing.T, w *world) {
+
+	inCase(t, "two nodes tolerate no failure", setup{nodes: 2}, func(t *testing.T, w *world) {
 		w.mems[1].Kill()
 		_, err := w.locker().TryAcquire(t.Context(), "x")
 		requireError(t, err, redlock.ErrNoQuorum, "2 of 2 needed")
@@ -98,10 +99,12 @@ func TestTryAcquire_NamesEachNodeThatRefusesThePassword_OnRedis(t *testing.T) {
 func TestTryAcquire_NamesReplicas_OnRedis(t *testing.T) {
 	t.Parallel()
 	servers, l := onServers(t)
+
 	for _, s := range servers[:2] {
 		host, port, _ := strings.Cut(servers[2].Addr(), ":")
 		require.NoError(t, s.admin.Do(t.Context(), "replicaof", host, port).Err())
 	}
+
 	requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, "replica")
 	bad := 0
 	for _, r := range l.Check(t.Context()) {
@@ -166,6 +169,7 @@ func TestTryAcquire_NamesTheWrongKindOfServer_OnRedis(t *testing.T) {
 	group := locktest.StartGroup(t)
 	cluster := locktest.StartCluster(t, 3, 0)
 	member := cluster.Masters[0].Addr()
+
 	asSentinel := func(addr string) redlock.Node {
 		return redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{addr}})
 	}
@@ -173,6 +177,7 @@ func TestTryAcquire_NamesTheWrongKindOfServer_OnRedis(t *testing.T) {
 		return redlock.Cluster(&redis.ClusterOptions{Addrs: []string{addr}}, 1)[0]
 	}
 	asMaster := func(addr string) redlock.Node { return redlock.Master(&redis.Options{Addr: addr}) }
+
 	for name, c := range map[string]struct {
 		node redlock.Node
 		says string
@@ -296,16 +301,20 @@ func lifeCycle(t *testing.T, a, b *redlock.Locker) {
 	require.NoError(t, err)
 	require.NotZero(t, lease.Fence())
 	require.ErrorIs(t, errOf(b.TryAcquire(ctx, "x")), redlock.ErrHeld)
+
 	require.NoError(t, lease.Extend(ctx, 5*time.Second))
 	waits := make(chan error, 1)
 	go func() { waits <- b.Do(ctx, "x", nothing) }()
+
 	status, err := b.Inspect(ctx, "x")
 	require.NoError(t, err)
 	require.Equal(t, lease.Token(), status.Token)
 	require.Equal(t, "me", status.Label)
+
 	require.NoError(t, lease.Release(ctx))
 	require.NoError(t, <-waits)
 	require.NoError(t, a.DoAll(ctx, []string{"a", "b", "c"}, nothing))
+
 	lease, err = a.Acquire(ctx, "y", redlock.WithoutRenewal())
 	require.NoError(t, err)
 	require.NoError(t, b.Break(ctx, "y", lease.Token()))
@@ -338,11 +347,13 @@ func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 				servers.do(t, "config", "set", "requirepass", "p")
 				nodes = servers.as("", "p")
 			}
+
 			var log bytes.Buffer
 			opts := []redlock.Option{logTo(&log), redlock.WithNodeTimeout(2 * time.Second)}
 			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
 			require.NoError(t, newLocker(t, nodes, redlock.WithNodeTimeout(2*time.Second)).Init(t.Context())) // it warns of new servers
 			lifeCycle(t, a, b)
+
 			for _, r := range a.Check(t.Context()) {
 				require.True(t, r.OK, "%+v", r)
 				warned := ""
@@ -357,6 +368,7 @@ func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 					require.Contains(t, warned, c.warn)
 				}
 			}
+
 			require.NoError(t, a.Close())
 			require.NoError(t, b.Close())
 			require.Empty(t, log.String())
@@ -367,6 +379,8 @@ func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 	t.Parallel()
 	const secret = "S3CRET"
+
+	// An error of the parser does not repeat the secret.
 	for _, url := range []string{
 		"redis://u:" + secret + "@h:x", "redis://u:" + secret + "@:1", "redis://u:" + secret + "@h/db", "http://u:" + secret + "@h",
 		"redis://u:" + secret + "@h\x7f", "redis://u:" + secret + "%zz@h", "u:" + secret + "@h:1:2", "redis://h?password=" + secret,
@@ -377,6 +391,8 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 			require.NotContains(t, err.Error(), secret, url)
 		}
 	}
+
+	// One node refuses the password, one is down and one speaks no TLS. Neither the errors nor the log show the secret.
 	servers, _ := onServers(t)
 	require.NoError(t, servers[0].admin.ConfigSet(t.Context(), "requirepass", "right").Err())
 	nodes, err := redlock.ParseNodes("redis://u:"+secret+"@"+servers[0].Addr(), "redis://u:"+secret+"@127.0.0.1:1", "rediss://u:"+secret+"@"+servers[1].Addr())
@@ -395,6 +411,8 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 	}
 	require.NoError(t, l.Close())
 	require.NotContains(t, log.String(), secret)
+
+	// Nor does a node or a Locker when it is printed.
 	groups, err := redlock.ParseNodes("redis+sentinel://u:"+secret+"@h1/main?sentinel_password="+secret, "redis+cluster://u:"+secret+"@h1")
 	require.NoError(t, err)
 	for _, n := range append(nodes, groups...) {
@@ -416,11 +434,13 @@ func TestErrors_HideThePasswordWhenAuthIsRenamed_OnRedis(t *testing.T) {
 	renamed := []string{"--rename-command", "AUTH", "", "--rename-command", "HELLO", ""}
 	servers := startServers(t, 3, renamed...)
 	addrs := servers.addrs()
+
 	for _, s := range servers {
 		own := redis.NewClient(&redis.Options{Addr: s.Addr(), Password: secret, MaxRetries: -1, DialerRetries: 1})
 		require.ErrorContains(t, own.Ping(t.Context()).Err(), secret, "or there is nothing to hide")
 		require.NoError(t, own.Close())
 	}
+
 	group := locktest.StartGroup(t, renamed...)
 	for name, nodes := range map[string][]redlock.Node{
 		"masters":           servers.as("u", secret),
@@ -435,20 +455,24 @@ func TestErrors_HideThePasswordWhenAuthIsRenamed_OnRedis(t *testing.T) {
 					NodeDown: func(e redlock.NodeEvent) { assert.NotContains(t, fmt.Sprintf("%v %+v", e.Err, e.Err), secret) },
 				}))
 			require.NoError(t, err)
+
 			_, err = l.TryAcquire(t.Context(), "x")
 			requireError(t, err, redlock.ErrConfig, "unknown command", "rename-command")
 			noSecret(t, err, secret)
 			noSecret(t, l.Init(t.Context()), secret)
+
 			for _, r := range l.Check(t.Context()) {
 				require.False(t, r.OK)
 				require.NotContains(t, fmt.Sprintf("%+v", r), secret)
 				require.Contains(t, fmt.Sprintf("%+v", r), "rename-command")
 			}
+
 			status, _ := l.Inspect(t.Context(), "x")
 			require.NotEmpty(t, status.Nodes)
 			for _, n := range status.Nodes {
 				noSecret(t, n.Err, secret)
 			}
+
 			require.NoError(t, l.Close())
 			require.Contains(t, log.String(), "unknown command")
 			require.NotContains(t, log.String(), secret)

@@ -88,6 +88,7 @@ func survivesEvictions(t *testing.T, call cacheCall, a, b *redlock.Locker, evict
 	if len(lease.Names()) > 1 {
 		bucket = append(bucket, redlock.WithBucket("together"))
 	}
+
 	evict()
 	require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), call.name, bucket...)), redlock.ErrHeld)
 	evict()
@@ -136,13 +137,16 @@ func TestWithCacheMode_KeepsEveryKindOfLease_OnRedis(t *testing.T) {
 		setUser = append(setUser, rule)
 	}
 	servers.do(t, setUser...)
+
 	a := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
 	b := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
 	require.NoError(t, a.Init(t.Context()))
+
 	evict := func() { evictVolatile(t, servers[0].admin) }
 	for _, call := range cacheCalls() {
 		survivesEvictions(t, call, a, b, evict)
 	}
+
 	daily := redlock.WithOncePer(24 * time.Hour)
 	require.NoError(t, a.Do(t.Context(), "job", nothing, daily))
 	evict()
@@ -170,15 +174,18 @@ func TestWithCacheMode_KeepsEveryKindOfLeaseOnSentinelAndCluster(t *testing.T) {
 		for _, s := range masters {
 			admins = append(admins, redistest.Admin(t, s))
 		}
+
 		require.NoError(t, b.Do(t.Context(), "warm", nothing))
 		for _, call := range cacheCalls() {
 			survivesEvictions(t, call, a, b, func() { evictVolatile(t, admins...) })
 		}
+
 		held := acquire(t, a, "listed")
 		evictVolatile(t, admins...)
 		require.Equal(t, []string{"listed"}, heldNames(t, b))
 		require.NoError(t, held.Release(t.Context()))
 	}
+
 	t.Run("Sentinel", func(t *testing.T) {
 		g := locktest.StartGroup(t, volatileServer...)
 		a := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, cacheMode, patient, locktest.NoLog)
@@ -186,6 +193,7 @@ func TestWithCacheMode_KeepsEveryKindOfLeaseOnSentinelAndCluster(t *testing.T) {
 		require.NoError(t, a.Init(t.Context()))
 		play(t, a, b, g.Master)
 	})
+
 	t.Run("Cluster", func(t *testing.T) {
 		c := locktest.StartCluster(t, 3, 0, volatileServer...)
 		both := clusterProcesses(t, c, 3, 2, cacheMode)
@@ -220,12 +228,14 @@ func TestWithCacheMode_KeepsEachReader(t *testing.T) {
 			require.NoError(t, err)
 			readers = append(readers, lease)
 		}
+
 		for _, lease := range readers {
 			mems.EvictAll()
 			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 			mems.EvictAll()
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
 		synctest.Wait()
 		tryAcquire(t, b, "x")
 	})
@@ -239,12 +249,14 @@ func TestWithCacheMode_ShowsAWaiterTheEvictedPermits(t *testing.T) {
 		for i := range permits {
 			held = append(held, acquire(t, a, fmt.Sprint("s#", i)))
 		}
+
 		time.AfterFunc(time.Second, func() {
 			for i := range permits {
 				mems.each(func(m *memnode.Node) { m.Evict(fmt.Sprint(locktest.DefaultPrefix, "s#", i)) })
 			}
 			assert.NoError(t, held[permits-1].Release(t.Context()))
 		})
+
 		require.NoError(t, errOf(redlock.NewSemaphore(b, "s", permits).Acquire(t.Context(), redlock.WithWait(1100*time.Millisecond))))
 	})
 }
@@ -271,12 +283,14 @@ func TestWithCacheMode_RemembersATickAndEndsAPeriod(t *testing.T) {
 		tick, hourly := redlock.WithTick(time.Now()), redlock.WithOncePer(time.Hour)
 		require.NoError(t, a.Do(t.Context(), "ticks", nothing, tick))
 		require.NoError(t, a.Do(t.Context(), "hourly", nothing, hourly))
+
 		for range 5 {
 			mems.EvictAll()
 			time.Sleep(11 * time.Minute)
 			require.ErrorIs(t, b.Do(t.Context(), "ticks", nothing, tick), redlock.ErrDone)
 			require.ErrorIs(t, b.Do(t.Context(), "hourly", nothing, hourly), redlock.ErrDone)
 		}
+
 		mems.EvictAll()
 		time.Sleep(5*time.Minute + time.Second)
 		require.NoError(t, b.Do(t.Context(), "hourly", nothing, hourly))
@@ -297,11 +311,13 @@ func TestWithCacheMode_KeepsALeader(t *testing.T) {
 				})
 			})
 		}
+
 		for range 60 {
 			time.Sleep(time.Second)
 			mems.EvictAll()
 		}
 		require.EqualValues(t, 1, terms.Load())
+
 		stop()
 		candidates.Wait()
 	})
@@ -314,6 +330,7 @@ func TestWithCacheMode_ShrinksTheLedgerAfterCrashes(t *testing.T) {
 			require.NoError(t, errOf(a.AcquireShared(t.Context(), fmt.Sprint("shared", i))))
 		}
 		require.NoError(t, a.Close())
+
 		time.Sleep(11 * time.Second)
 		require.NoError(t, b.Do(t.Context(), "x", nothing))
 		synctest.Wait()
@@ -344,10 +361,12 @@ func TestWithCacheMode_SweepsTheBucketsThatNobodyUses(t *testing.T) {
 		for i := range 20 {
 			acquire(t, crashed, fmt.Sprint(i))
 		}
+
 		require.NoError(t, crashed.Close())
 		require.NoError(t, locktest.OverFake(t, c.Votes(1, 0), cacheMode, locktest.NoLog).Do(t.Context(), "x", nothing))
 		time.Sleep(time.Minute)
 		synctest.Wait()
+
 		for _, tag := range cluster.BucketTags() {
 			require.Equal(t, []string{""}, c.Mems[0].Members(tag+ledgerKey), tag)
 		}
@@ -361,6 +380,7 @@ func TestWithCacheMode_EndsTheEntriesOfSimultaneousReleases(t *testing.T) {
 		for i := range 5 {
 			leases = append(leases, acquire(t, a, fmt.Sprint(i)))
 		}
+
 		synctest.Wait()
 		mems.Hang()
 		var releases sync.WaitGroup
@@ -370,6 +390,7 @@ func TestWithCacheMode_EndsTheEntriesOfSimultaneousReleases(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		mems.Resume()
 		releases.Wait()
+
 		synctest.Wait()
 		require.Equal(t, []string{""}, mems[0].Members(ledgerKey))
 	})
@@ -458,7 +479,7 @@ func TestWithCacheMode_QuarantinesANodeThatLostItsLedger(t *testing.T) {
 		mems.each(func(n *memnode.Node) { n.Evict("lock:x"); n.Evict(ledgerKey) })
 		requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined, "ledger of cache mode; set maxmemory-policy volatile-lru")
 		require.InDelta(t, 12.1, locktest.TimeToAcquire(t, b, "x").Seconds(), 1)
-		require.Error(t, lease.Err())
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
 	})
 }
 
@@ -468,13 +489,15 @@ func TestWithCacheMode_ExcludesADefaultClientAfterTheSealIsEvicted(t *testing.T)
 		stray := locktest.OverMem(t, mems, locktest.NoLog)
 		first := acquire(t, a, "x", redlock.WithoutRenewal())
 		requireError(t, errOf(stray.TryAcquire(t.Context(), "y")), redlock.ErrConfig, "give this client WithCacheMode()")
+
 		mems.EvictAll()
 		second := acquire(t, stray, "x")
-		require.Error(t, first.Err())
+		require.ErrorIs(t, first.Err(), redlock.ErrLost)
 		requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrConfig, "to switch the deployment to cache mode, call Reseal")
+
 		require.NoError(t, b.Reseal(t.Context()))
 		acquire(t, b, "x")
-		require.Error(t, second.Err())
+		require.ErrorIs(t, second.Err(), redlock.ErrLost)
 	})
 }
 
@@ -487,6 +510,7 @@ func TestAcquire_NamesCacheModeWhenEvictionsKeepItWaiting(t *testing.T) {
 		held := acquire(t, l, "x")
 		nodes.At(0).SetMaxMemory(1<<20, "volatile-lru")
 		require.NoError(t, l.Do(t.Context(), "job", nothing, daily))
+
 		evictPage := func() {
 			nodes.At(0).Put("page", "", time.Hour)
 			nodes.At(0).Evict("page")
@@ -495,6 +519,7 @@ func TestAcquire_NamesCacheModeWhenEvictionsKeepItWaiting(t *testing.T) {
 		for i := range 10 {
 			time.AfterFunc(time.Duration(i)*5*time.Second, evictPage)
 		}
+
 		_, err := nodes.NewLocker(t, logTo(&log)).Acquire(t.Context(), "y", redlock.WithWait(50*time.Second))
 		requireError(t, err, redlock.ErrQuarantined, "give all clients WithCacheMode(), and call Reseal")
 		require.Contains(t, log.String(), "WithCacheMode")
@@ -503,7 +528,7 @@ func TestAcquire_NamesCacheModeWhenEvictionsKeepItWaiting(t *testing.T) {
 		require.NoError(t, cached.Reseal(t.Context()))
 		nodes.At(0).EvictAll()
 		acquire(t, cached, "x")
-		require.Error(t, held.Err())
+		require.ErrorIs(t, held.Err(), redlock.ErrLost)
 		require.ErrorIs(t, cached.Do(t.Context(), "job", nothing, daily), redlock.ErrDone)
 	})
 }

@@ -51,11 +51,13 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 		"REDLOCK_MAX_TTL": "1m", "REDLOCK_TTL": "40s", "REDLOCK_NODE_TIMEOUT": "0s", "REDLOCK_LIST_VERSION": "0", "REDLOCK_BEST_EFFORT": "no",
 		"REDLOCK_NODE": "x",
 	})
+
 	var log bytes.Buffer
 	l, err := redlock.FromEnv(logTo(&log))
 	require.NoError(t, err)
 	defer l.Close()
 	require.Contains(t, log.String(), "REDLOCK_NODE is not read; is it meant for REDLOCK_NODES?")
+
 	require.NoError(t, l.Init(t.Context()))
 	lease := acquire(t, l, "job")
 	left := client.PTTL(t.Context(), "shop:job").Val()
@@ -86,12 +88,15 @@ func TestFromEnv_WarnsOfTheTestMode_OnRedis(t *testing.T) {
 		require.NoError(t, l.Close())
 		return log.String(), err
 	}
+
 	log, err := try("true")
 	require.NoError(t, err)
 	require.Contains(t, log, "unsafe test mode is on")
+
 	log, err = try("false")
 	require.ErrorIs(t, err, redlock.ErrQuarantined)
 	require.NotContains(t, log, "unsafe test mode is on")
+
 	require.ErrorContains(t, errOf(try("maybe")), `REDLOCK_UNSAFE_TEST_MODE: "maybe"`)
 }
 
@@ -136,6 +141,7 @@ func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: server.Addr(), PoolSize: 1})
 	defer admin.Close()
 	file := filepath.Join(t.TempDir(), "password")
+	// inspect returns the node's error for a Locker with that variable. The file changes to rotated after FromEnv.
 	inspect := func(variable, value, serverWants, rotated string) error {
 		require.NoError(t, admin.ConfigSet(t.Context(), "requirepass", serverWants).Err())
 		setenv(t, map[string]string{"REDLOCK_NODES": server.Addr(), "REDLOCK_NODE_TIMEOUT": "5s", variable: value})
@@ -147,6 +153,7 @@ func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 		status, _ := l.Inspect(t.Context(), "x")
 		return status.Nodes[0].Err
 	}
+
 	for password, has := range map[string]string{
 		"S3CRET\n": "a line break", "S3CRET\r": "a line break", `"S3CRET"`: "quotes", "'S3CRET'": "quotes", "S3CRET\t": "leading or trailing white space", "\ufeffS3CRET": "a byte order mark",
 	} {
@@ -156,6 +163,7 @@ func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 		require.NotContains(t, err.Error(), "S3CRET")
 		require.NoError(t, inspect("REDLOCK_PASSWORD", password, password, ""))
 	}
+
 	require.ErrorContains(t, inspect("REDLOCK_PASSWORD_FILE", file, "S3CRET", "'S3CRET'\n"), "the password has quotes")
 	require.NotContains(t, inspect("REDLOCK_PASSWORD", "wrong", "S3CRET", "").Error(), "the password has")
 }

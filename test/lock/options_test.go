@@ -53,6 +53,8 @@ func (c *cell) call(ctx context.Context, more ...redlock.LockOption) (*redlock.L
 	case "Semaphore":
 		return redlock.NewSemaphore(c.l, "s", 1).Acquire(ctx, opts...)
 	}
+
+	// What remains is a nested call or a Redeem, and both need a lease to begin with.
 	if outer, ok := redlock.FromContext(ctx); ok {
 		return c.l.Acquire(outer.Context(), hot, opts...)
 	}
@@ -62,6 +64,7 @@ func (c *cell) call(ctx context.Context, more ...redlock.LockOption) (*redlock.L
 		c.Cleanup(func() { _ = first.Release(ctx) })
 		return c.l.Acquire(first.Context(), hot, append(opts, redlock.WithReentry())...)
 	}
+
 	ticket, err := first.Ticket(ctx, time.Minute)
 	require.NoError(c, err)
 	return c.l.Redeem(ctx, ticket, opts...)
@@ -85,7 +88,7 @@ func (c *cell) behindAHolder(meanwhile func(holder *redlock.Lease)) (waited time
 	defer cancel()
 	began := time.Now()
 	_, err = c.call(ctx)
-	require.Error(c, err)
+	require.ErrorIs(c, err, redlock.ErrHeld)
 	_ = holder.Release(c.Context())
 	return time.Since(began)
 }
@@ -204,6 +207,7 @@ func tryCell(t *testing.T, kind, option, use string) {
 	shows := effects[option].shows
 	succeeds := func(c *cell) { c.lease(); require.Empty(c, c.log.String()) }
 	isRefused := func(c *cell) { _, err := c.call(c.Context()); require.ErrorIs(c, err, redlock.ErrConfig) }
+
 	switch use {
 	case "applies":
 		inCell(t, kind, option, "call", func(c *cell) { require.True(c, shows(c)); require.Empty(c, c.log.String()) })
@@ -263,6 +267,8 @@ func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Calls and options\n")
 	section, _, _ = strings.Cut(section, "\n## ")
+
+	// listed has the use of each pair of a call and an option that the table names.
 	listed := make(map[[2]string]string)
 	for _, row := range regexp.MustCompile("(?m)^\\| (.*) \\| (`With.*) \\| (.*) \\|$").FindAllStringSubmatch(section, -1) {
 		require.Contains(t, manualsCalls, row[1])
@@ -277,6 +283,7 @@ func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 			listed[[2]string{manualsCalls[row[1]], option}] = use
 		}
 	}
+
 	options := []string{"WithRenewal"} // which is treated as WithoutRenewal is
 	for option := range effects {
 		options = append(options, option)
@@ -284,12 +291,14 @@ func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 			t.Run(option+"/"+kind, func(t *testing.T) { tryCell(t, kind, option, cmp.Or(listed[[2]string{kind, option}], "applies")) })
 		}
 	}
+
 	require.ElementsMatch(t, exportedLockOptions(t), options)
 }
 
 func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l, before := w.spy(), time.Now()
+
 		for rule, names := range map[string][]string{
 			"must not be empty":  {""},
 			"at most 4096 bytes": {strings.Repeat("x", 4097)},
@@ -313,8 +322,10 @@ func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
 				}
 			}
 		}
+
 		require.Empty(t, l.sent)
 		require.Equal(t, before, time.Now())
+
 		for _, name := range []string{"a", strings.Repeat("x", 4096), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
 			require.NoError(t, acquire(t, l, name).Release(t.Context()), "%q", name)
 		}
@@ -355,6 +366,8 @@ func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
 			})
 		}
 	}
+
+	// Each of these two is valid alone, but the drift would use up the whole TTL.
 	requireConfig(t, errOf(redlock.New(redlocktest.NewNodes(1).Nodes(), redlock.WithTTL(10*ms), redlock.WithDrift(redlock.Drift{Fixed: 10 * ms}))))
 }
 
@@ -381,6 +394,7 @@ func TestNew_RefusesBadNodes(t *testing.T) {
 			requireConfig(t, errOf(redlock.New(nodes)))
 		})
 	}
+
 	for _, url := range []string{
 		"", " ", "http://h", "redis://", "redis://h:0", "redis://h:99999", "redis://h:x", "redis://h/x", "redis://h/-1", "h:6379:1",
 		"redis://h:6379?what=1", "redis://h\n:6379",

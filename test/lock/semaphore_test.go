@@ -45,9 +45,11 @@ func TestSemaphore_AdmitsExactlyN(t *testing.T) {
 					})
 				}
 			}
+
 			time.Sleep(20 * time.Millisecond)
 			w.mems[0].Kill()
 			w.mems[1].Forget()
+
 			w.callers.Wait()
 			require.EqualValues(t, n, most.Load(), "all permits are used, and no more")
 		})
@@ -85,6 +87,7 @@ func TestSemaphore_FailsWithErrHeldWhileFull(t *testing.T) {
 			for i := range permits {
 				require.True(t, slices.ContainsFunc(held, func(l *redlock.Lease) bool { return slices.Equal(l.Names(), []string{fmt.Sprint("s#", i)}) }))
 			}
+
 			for _, l := range all {
 				w.settle()
 				s, began := redlock.NewSemaphore(l, "s", permits), time.Now()
@@ -102,10 +105,12 @@ func TestSemaphore_FailsWithErrHeldWhileFull(t *testing.T) {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.ErrorIs(t, err, redlock.ErrHeld)
 			}
+
 			w.settle()
 			w.release(held[0])
 			s := redlock.NewSemaphore(all[1], "s", permits)
 			require.NoError(t, errOf(s.TryAcquire(w.ctx)))
+
 			w.mems.Kill()
 			time.Sleep(time.Minute)
 			require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrNoQuorum)
@@ -124,9 +129,11 @@ func TestSemaphore_IsWokenByAnyPermit(t *testing.T) {
 				assert.NoError(t, err)
 				got <- next
 			})
+
 			w.settle()
 			time.Sleep(time.Duration(i) * 370 * time.Millisecond)
 			require.Empty(t, got)
+
 			freed := w.release(lease)
 			held[i] = <-got
 			w.within(4, time.Since(freed), "from the release to the grant")
@@ -143,6 +150,7 @@ func TestSemaphore_WakesAProcessForEachRelease(t *testing.T) {
 			w.start(i, l, permitOf(permits), 5*time.Second)
 			w.settle()
 		}
+
 		freed := time.Now()
 		for _, lease := range held {
 			later(t, lease, 0)
@@ -206,6 +214,7 @@ func TestSemaphore_KeepsItsPermitsInUse(t *testing.T) {
 					w.keepBusy(i%c.processes, all[i%c.processes], permitOf(permits), hold)
 					time.Sleep(w.roundTrip / 3)
 				}
+
 				time.Sleep(holds * hold)
 				before := len(w.granted())
 				time.Sleep(holds * hold)
@@ -228,6 +237,7 @@ func TestSemaphore_GrantsAllSimultaneousTries(t *testing.T) {
 					for i := range c.processes {
 						all = append(all, w.processAt(func(node int) time.Duration { return w.roundTrip * time.Duration(1+(node+i)%3) / 3 }))
 					}
+
 					var won atomic.Int32
 					for i := range c.processes * c.callers {
 						w.callers.Go(func() {
@@ -236,6 +246,7 @@ func TestSemaphore_GrantsAllSimultaneousTries(t *testing.T) {
 							}
 						})
 					}
+
 					w.callers.Wait()
 					require.EqualValues(t, min(c.permits, c.processes*c.callers), won.Load())
 				})
@@ -257,6 +268,7 @@ func TestSemaphore_ReturnsSurplusPermits(t *testing.T) {
 				require.NoError(t, err)
 				all = append(all, lease)
 			}
+
 			got := make(chan *redlock.Lease)
 			mine := redlock.NewSemaphore(w.locker(), "pool", n)
 			go func() {
@@ -265,11 +277,13 @@ func TestSemaphore_ReturnsSurplusPermits(t *testing.T) {
 				got <- lease
 			}()
 			time.Sleep(time.Second)
+
 			for _, lease := range all {
 				go func() { _ = lease.Release(t.Context()) }()
 			}
 			lease := <-got
 			time.Sleep(100 * time.Millisecond)
+
 			for range n - 1 {
 				require.NoError(t, errOf(others.TryAcquire(t.Context())), "a permit that nobody has is not free")
 			}
@@ -299,6 +313,7 @@ func TestSemaphore_NeverPausesInTryAcquire(t *testing.T) {
 			}
 			return raced.Load() && b.has(backend.Register)
 		})
+
 		began := time.Now()
 		require.Error(t, errOf(redlock.NewSemaphore(p, "s", 2).TryAcquire(w.ctx, pauseOf(time.Minute))))
 		require.Less(t, time.Since(began), 2*time.Second)
@@ -314,6 +329,7 @@ func TestSemaphore_RefusesToWaitForItsOwnPermits(t *testing.T) {
 		require.NoError(t, err)
 		require.NotEqual(t, one.Names(), two.Names())
 		require.ErrorIs(t, errOf(s.Acquire(two.Context())), redlock.ErrConfig, "nobody else could free one")
+
 		again, err := s.Acquire(two.Context(), redlock.WithReentry())
 		require.NoError(t, err)
 		require.Contains(t, []string{one.Token(), two.Token()}, again.Token())
@@ -330,6 +346,7 @@ func TestSemaphore_FailsWithErrClosedAfterClose(t *testing.T) {
 			_, err := s.Acquire(context.Background())
 			ended <- err
 		}()
+
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, l.Close())
 		synctest.Wait()
@@ -374,15 +391,18 @@ func TestSemaphore_PausesOnlyTheCrashedPermit(t *testing.T) {
 		require.NoError(t, err)
 		die()
 		time.Sleep(locktest.DefaultTTL + time.Second)
+
 		all, began := w.processes(2), time.Now()
 		for range 4 {
 			require.NoError(t, w.use(w.ctx, 0, all[0], two, 0, option, redlock.WithWait(0)))
 			require.NoError(t, w.use(w.ctx, 0, all[0], two, 0, option, redlock.WithWait(12*w.roundTrip+10*time.Millisecond)))
 		}
+
 		kept, err := two.acquire(w.ctx, all[0], option)
 		require.NoError(t, err)
 		require.NotEqual(t, lost.Names(), kept.Names())
 		require.ErrorIs(t, w.use(w.ctx, 0, all[1], two, 0, option, redlock.WithWait(0)), redlock.ErrHeld)
+
 		paused := time.Now() // at the latest
 		require.NoError(t, w.use(w.ctx, 0, all[1], two, 0, option))
 		require.Greater(t, w.lastGrant().Sub(began), pause)
@@ -444,6 +464,7 @@ func TestSemaphore_LooksPastAPausedPermit(t *testing.T) {
 				doomed, die := w.mortal()
 				require.NoError(t, errOf(doomed.Acquire(w.ctx, fmt.Sprint("s#", crashed), option)))
 				die()
+
 				holder := w.process()
 				time.Sleep(locktest.DefaultTTL)
 				held, err := permitOf(2).acquire(w.ctx, holder, option)
@@ -451,6 +472,7 @@ func TestSemaphore_LooksPastAPausedPermit(t *testing.T) {
 				for i, l := range w.processes(3) {
 					w.join(i, l, permitOf(2), option)
 				}
+
 				time.Sleep(5 * time.Second)
 				freed := w.release(held)
 				w.within(40, w.lastGrant().Sub(freed)-50*time.Millisecond, "three grants")
@@ -467,6 +489,7 @@ func TestSemaphore_IsWokenInACluster(t *testing.T) {
 			f := locktest.NewFakeCluster(4, 4)
 			a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
 			require.NoError(t, a.Init(t.Context()))
+
 			w := callersOnly(t)
 			for i, lease := range w.fill(a, permits) {
 				require.ErrorIs(t, w.use(w.ctx, i, b, permitOf(permits), 0, redlock.WithWait(0)), redlock.ErrHeld)
@@ -510,14 +533,17 @@ func TestSemaphore_IsWokenAfterASlowReleaseInACluster(t *testing.T) {
 						}
 					}
 				}
+
 				a, b := locktest.OverFake(t, f.Votes(c.votes), c.opts...), locktest.OverFake(t, f.Votes(c.votes), c.opts...)
 				require.NoError(t, a.Init(t.Context()))
 				w := callersOnly(t)
 				defer w.callers.Wait()
+
 				lease, err := a.AcquireAll(w.ctx, c.held)
 				require.NoError(t, err)
 				w.start(0, b, permitOf(1), time.Second)
 				time.Sleep(100 * time.Millisecond)
+
 				w.release(lease)
 				time.Sleep(slow)
 				require.Len(t, w.granted(), 1, "it was not woken")
@@ -550,11 +576,13 @@ func TestSemaphore_PollsWithoutReadingEachPermit(t *testing.T) {
 			for range 8 {
 				w.wait(l, permitOf(100))
 			}
+
 			time.Sleep(time.Second)
 			w.sentBy(l)
 			q := requireAs[*redlock.QuorumError](t, errOf(permitOf(100).acquire(w.ctx, l, redlock.WithWait(20*time.Second))))
 			require.Greater(t, q.RetryAfter, ttl/2)
 			require.LessOrEqual(t, q.RetryAfter, ttl)
+
 			calls := w.sentBy(l)
 			require.LessOrEqual(t, len(calls), 2*35+5, "a Register and a Read for each poll, and a few reads of a ticket record")
 			require.False(t, slices.ContainsFunc(calls, readsEachPermit))
@@ -609,6 +637,7 @@ func TestSemaphore_GetsPermitsAsTheyExpire(t *testing.T) {
 			var grants atomic.Int32
 			processes := w.processes(3)
 			w.hold(fmt.Sprint("s#", permits))
+
 			for who := range 3 * permits {
 				w.callers.Go(func() {
 					for w.ctx.Err() == nil {
@@ -621,6 +650,7 @@ func TestSemaphore_GetsPermitsAsTheyExpire(t *testing.T) {
 				})
 				time.Sleep(100 * time.Millisecond)
 			}
+
 			grants.Store(0)
 			time.Sleep(seconds * time.Second)
 			require.InDelta(t, permits*seconds, grants.Load(), 5)
@@ -646,12 +676,14 @@ func TestSemaphore_GetsThePermitOfACrashedHolder(t *testing.T) {
 			retryAfter := func(wait time.Duration) time.Duration {
 				return requireAs[*redlock.QuorumError](t, errOf(semaphore.acquire(w.ctx, l, redlock.WithWait(wait)))).RetryAfter
 			}
+
 			w.mems.Put(fmt.Sprint(locktest.DefaultPrefix, "s#", c.permits-1), c.token, 4*time.Second)
 			free := time.Now().Add(4 * time.Second)
 			if waited := retryAfter(5 * region); c.late < waiters.PollEvery {
 				require.InDelta(t, time.Until(free), waited, float64(10*region))
 			}
 			require.InDelta(t, time.Until(free), retryAfter(0), float64(10*region), "a call that does not wait")
+
 			w.served(time.Minute, l, semaphore)
 			require.WithinRange(t, w.lastGrant(), free, free.Add(c.late))
 		})
@@ -687,6 +719,7 @@ func TestSemaphore_PassesADeadTicketAmongMany(t *testing.T) {
 		lease := acquire(t, crashes, "s#4")
 		waitBriefly := func() error { return w.use(w.ctx, 0, l, permitOf(5), 0, redlock.WithWait(2*time.Second)) }
 		require.ErrorIs(t, waitBriefly(), redlock.ErrHeld)
+
 		w.offerAndCrash(crashes, lease)
 		for began := time.Now(); waitBriefly() != nil; {
 			require.Less(t, time.Since(began), 30*time.Second)

@@ -31,10 +31,13 @@ func groups(t *testing.T, k int) (all []*redlock.Locker, nodes []*redlocktest.No
 	return all, nodes
 }
 
+// namesSampled is how many names homes assigns to groups.
+const namesSampled = 10_000
+
 // homes says which of the groups each of many names belongs to.
 func homes(t *testing.T, s *redlock.Sharded, groups []*redlock.Locker) []int {
 	t.Helper()
-	out := make([]int, 10_000)
+	out := make([]int, namesSampled)
 	for i := range out {
 		l, err := s.Group(fmt.Sprint("order:", i))
 		require.NoError(t, err)
@@ -50,7 +53,7 @@ func TestShard_SpreadsNamesEvenly(t *testing.T) {
 		count[g]++
 	}
 	for _, n := range count {
-		require.InDelta(t, 2500, n, 200, "%v", count)
+		require.InDelta(t, namesSampled/len(all), n, 200, "%v", count)
 	}
 }
 
@@ -78,7 +81,7 @@ func TestShard_MovesOnlyTheNewGroupsShare(t *testing.T) {
 			moved++
 		}
 	}
-	require.InDelta(t, 2000, moved, 200)
+	require.InDelta(t, namesSampled/len(all), moved, 200)
 }
 
 func TestShard_IsolatesAFailedGroup(t *testing.T) {
@@ -91,9 +94,12 @@ func TestShard_IsolatesAFailedGroup(t *testing.T) {
 		s, twin := redlock.Shard(all...), redlock.Shard(twins[2], twins[0], twins[1])
 		ctx := t.Context()
 		require.NoError(t, s.Init(ctx))
+
 		for i := range 3 {
 			nodes[0].At(i).Kill()
 		}
+
+		// Only the names of the dead group fail. The twin, whose groups are in another order, finds the other locks.
 		seen := make(map[bool]int)
 		for i := range 30 {
 			name := fmt.Sprint("job-", i)
@@ -111,13 +117,15 @@ func TestShard_IsolatesAFailedGroup(t *testing.T) {
 			require.Equal(t, lease.Token(), status.Token)
 			require.NoError(t, twin.Break(ctx, name, lease.Token()))
 			require.NoError(t, twin.Do(ctx, name, nothing))
-			require.Error(t, lease.Release(ctx))
+			require.ErrorIs(t, lease.Release(ctx), redlock.ErrLost)
 		}
+
 		require.Len(t, seen, 2, "names of both kinds")
 		reports := s.Check(ctx)
-		require.Len(t, reports, 9)
+		require.Len(t, reports, 9, "one for each node")
 		require.False(t, reports[0].OK)
 		require.True(t, reports[8].OK)
+
 		require.NoError(t, s.Close())
 		require.ErrorIs(t, errOf(s.Acquire(ctx, "job-1")), redlock.ErrClosed)
 		require.NoError(t, twin.Close())
@@ -129,10 +137,13 @@ func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 		all, _ := groups(t, 3)
 		s, ctx := redlock.Shard(all...), t.Context()
 		require.NoError(t, s.Init(ctx))
+
 		in := make(map[int][]string)
 		for i, g := range homes(t, s, all)[:60] {
 			in[g] = append(in[g], fmt.Sprint("order:", i))
 		}
+
+		// All names of one group can be locked together.
 		for g, names := range in {
 			lease, err := s.AcquireAll(ctx, names)
 			require.NoError(t, err)
@@ -144,11 +155,14 @@ func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 				require.Equal(t, lease.Token(), status.Token)
 			}
 			require.NoError(t, lease.Release(ctx))
+
 			require.NoError(t, s.DoAll(ctx, names, func(ctx context.Context) error {
 				require.ErrorIs(t, errOf(all[g].TryAcquire(context.WithoutCancel(t.Context()), names[0])), redlock.ErrHeld)
 				return ctx.Err()
 			}))
 		}
+
+		// Names of two groups cannot, and the error says where each belongs.
 		two := []string{in[0][0], in[1][0]}
 		_, err := s.AcquireAll(ctx, two)
 		require.ErrorIs(t, err, redlock.ErrConfig)
@@ -185,6 +199,7 @@ func TestShard_RefusesBadGroups(t *testing.T) {
 			} {
 				requireError(t, err, redlock.ErrConfig, c.want)
 			}
+
 			reports := c.s.Check(ctx)
 			require.Len(t, reports, 1)
 			require.False(t, reports[0].OK)
@@ -206,15 +221,17 @@ func TestWithGroupName_KeepsLocksWhenANodeIsReplaced(t *testing.T) {
 		require.NoError(t, unnamed.Init(t.Context()))
 		name := locktest.OverList(t, locktest.ListOf(mems, first), 0).GroupName()
 		named := over(first, name)
+
 		mems[2].Kill()
 		now := over(replaced, name)
+
 		for i := range 200 {
 			lock := fmt.Sprint("order:", i)
 			home := locktest.GroupFor(t, unnamed, lock)
 			require.Equal(t, home, locktest.GroupFor(t, named, lock))
 			require.Equal(t, home, locktest.GroupFor(t, now, lock))
 			lease := tryAcquire(t, unnamed, lock)
-			require.Error(t, errOf(now.TryAcquire(t.Context(), lock)), lock)
+			require.ErrorIs(t, errOf(now.TryAcquire(t.Context(), lock)), redlock.ErrHeld, lock)
 			require.NoError(t, lease.Release(t.Context()))
 		}
 	})
@@ -242,6 +259,7 @@ func TestShard_ListsAllGroups(t *testing.T) {
 			require.NoError(t, err)
 			leases = append(leases, lease)
 		}
+
 		held, err := s.Held(ctx, "x*")
 		require.NoError(t, err)
 		jobs, err := s.Jobs(ctx, "")
@@ -250,6 +268,7 @@ func TestShard_ListsAllGroups(t *testing.T) {
 		for i := range 9 {
 			require.Equal(t, []string{fmt.Sprint("x", i), fmt.Sprint("job", i)}, []string{held[i].Name, jobs[i].Name})
 		}
+
 		h := s.Health(ctx)
 		require.NoError(t, h.Err())
 		require.Equal(t, []int{3, len(leases)}, []int{h.Voting(), h.Leases})
@@ -319,10 +338,12 @@ func TestShard_RedeemsInTheGroupThatIssued(t *testing.T) {
 			s := redlock.Shard(groups...)
 			require.NoError(t, s.Init(t.Context()))
 			tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
+
 			mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
 			for _, ticket := range tickets {
 				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrNoQuorum, "the other groups cannot tell that it is over")
 			}
+
 			mems[1].RefuseAll(nil)
 			mems[0].Kill()
 			time.Sleep(time.Second)
@@ -347,6 +368,7 @@ func TestShard_RefusesAnExpiredTicket(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		named := ticketsOf(t, groups[1], false)
 		time.Sleep(2 * time.Hour)
+
 		for _, tickets := range [][]string{older, named} {
 			for _, ticket := range tickets {
 				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrTicket)

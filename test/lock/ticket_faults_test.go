@@ -32,16 +32,19 @@ func TestTicket_FailsWithoutAQuorumAndKeepsTheLease(t *testing.T) {
 			inCase(t, o.name+then, setup{}, func(t *testing.T, w *world) {
 				lease := acquire(t, w.locker(), "x")
 				synctest.Wait()
+
 				o.begin(w.mems[:2])
 				require.ErrorIs(t, errOf(lease.Ticket(t.Context(), time.Hour)), redlock.ErrNoQuorum)
 				require.NoError(t, lease.Err())
 				require.Less(t, time.Until(lease.Until()), locktest.DefaultTTL, "nobody relies on a key for longer")
+
 				o.end(w.mems[:2])
 				time.Sleep(5 * time.Second)
 				for _, m := range w.mems {
 					_, ttl, _ := m.Get("lock:x")
 					require.LessOrEqual(t, ttl, locktest.DefaultTTL)
 				}
+
 				if retries {
 					ticket := ticketOf(t, lease, time.Hour)
 					time.Sleep(50 * time.Minute)
@@ -78,6 +81,7 @@ func TestTicket_BlocksNobodyAfterItFailed(t *testing.T) {
 				return err
 			})
 			locktest.StopListWatch(l)
+
 			lease := acquire(t, l, "x")
 			synctest.Wait()
 			wait := locktest.DefaultTTL + 2*time.Second // for the cut
@@ -85,10 +89,12 @@ func TestTicket_BlocksNobodyAfterItFailed(t *testing.T) {
 				wait = 0
 				time.AfterFunc(time.Millisecond, func() { _ = l.Close() })
 			}
+
 			require.Error(t, errOf(lease.Ticket(t.Context(), 6*time.Hour)))
 			if !closes {
 				require.NoError(t, l.Close())
 			}
+
 			time.Sleep(time.Minute)
 			acquire(t, w.locker(), "x", redlock.WithWait(wait))
 		})
@@ -125,11 +131,13 @@ func TestTicket_LeavesNoKeyOnASlowNode(t *testing.T) {
 		taker := newLocker(t, locktest.ListOf(w.mems, upTo(3), 2)) // it cannot reach the last node
 		old := acquire(t, giver, "x")
 		synctest.Wait()
+
 		w.mems[2].Hang()
 		require.NoError(t, old.Extend(t.Context(), time.Second)) // behind which the ticket's waits
 		synctest.Wait()                                          // until it is out: else both may share a batch
 		ticket := ticketOf(t, old, time.Hour)
 		require.NoError(t, redeem(t, taker, ticket).Release(t.Context()))
+
 		w.mems[2].Resume()
 		time.Sleep(2 * locktest.DefaultTTL)
 		require.NotContains(t, w.mems[2].Keys(), "lock:x")
@@ -189,6 +197,7 @@ func TestAcquire_PassesAUsedTicket(t *testing.T) {
 			w.awaitQuarantine()
 		},
 	}
+
 	for name, leave := range leftovers {
 		for _, k := range lockKinds("x") {
 			for _, wait := range []time.Duration{0, 2 * time.Second} {
@@ -220,9 +229,11 @@ func TestAcquire_ReadsATicketRecordAgainAfterAFailure(t *testing.T) {
 		w.mems[0].Restore(old)
 		w.mems[1].Restore(older)
 		w.awaitQuarantine()
+
 		l := w.locker()
 		w.mems.Refuse(backend.Ticket, errRefused)
 		require.ErrorIs(t, errOf(l.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
+
 		synctest.Wait()
 		w.mems.Refuse(backend.Ticket, nil)
 		require.NoError(t, errOf(l.TryAcquire(w.ctx, "x")))
@@ -237,6 +248,7 @@ func TestAcquire_NoticesThatALongLeaseBecameATicket(t *testing.T) {
 		require.ErrorIs(w.t, errOf(other.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
 		return lease, other
 	}
+
 	inCase(t, "whose use one node misses", setup{}, func(t *testing.T, w *world) {
 		lease, other := refuse(w, w.connected())
 		w.mems[2].Refuse(backend.Acquire, errRefused)
@@ -245,11 +257,13 @@ func TestAcquire_NoticesThatALongLeaseBecameATicket(t *testing.T) {
 		w.mems[2].Refuse(backend.Ticket, errRefused)
 		w.useUp(ticket)
 		synctest.Wait()
+
 		w.refuse(nil, backend.Acquire, backend.Ticket)
 		w.mems[0].Refuse(backend.Acquire, errRefused)
 		w.holds("lock:x", lease.Token(), 2)
 		require.NoError(t, errOf(other.TryAcquire(w.ctx, "x")))
 	})
+
 	inCase(t, "which is never confirmed", setup{}, func(t *testing.T, w *world) {
 		crashes := w.connected()
 		lease, other := refuse(w, crashes)
@@ -305,6 +319,7 @@ func TestRedeem_LeavesTheTicketWithoutAQuorum(t *testing.T) {
 		label, ttl, _ := w.mems[2].Get(backend.LabelKey("lock:x"))
 		require.Equal(t, "web", label)
 		require.InDelta(t, 6*time.Hour, ttl, float64(time.Minute))
+
 		w.mems[0].RefuseNew(false)
 		time.Sleep(time.Minute)
 		redeem(t, l, ticket)
@@ -328,9 +343,11 @@ func TestRedeem_FailsWithErrRedeemUnknownWhenAnswersAreLost(t *testing.T) {
 			clear(b.replies)
 			return io.EOF
 		})
+
 		_, err := l.Redeem(t.Context(), ticket)
 		require.ErrorIs(t, err, redlock.ErrRedeemUnknown)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		mended.Store(true)
 		time.Sleep(time.Hour)
 		redeem(t, l, ticket)
@@ -347,6 +364,7 @@ func TestRedeem_LosesTheTicketAfterAStall(t *testing.T) {
 			}
 			return b.send()
 		}, redlock.WithNodeTimeout(time.Minute))
+
 		for range 2 {
 			_, err := l.Redeem(t.Context(), ticket)
 			require.Equal(t, &redlock.TicketError{Name: "x"}, err)
@@ -360,6 +378,7 @@ func TestRedeem_ResolvesASplitVote(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		ticket := w.longTicket()
 		w.mems[2].Kill()
+
 		errs := make([]error, 2)
 		for near := range errs {
 			l := w.through(func(b batch) error {
@@ -370,6 +389,7 @@ func TestRedeem_ResolvesASplitVote(t *testing.T) {
 			})
 			w.callers.Go(func() { _, errs[near] = l.Redeem(t.Context(), ticket) })
 		}
+
 		w.callers.Wait()
 		require.ElementsMatch(t, []error{nil, &redlock.TicketError{Name: "x", Used: true}}, errs)
 	})
@@ -421,15 +441,19 @@ func TestRedeem_LeavesNoCrashPauseOnANodeItMissed(t *testing.T) {
 				c.Op, c.Token, c.TTL, c.KeepFor = op, "rival", time.Second, time.Minute
 				require.NoError(t, w.mems[2].Exec(w.mems[2].NewSession(), []backend.Call{c}, make([]backend.Reply, 1)))
 			}
+
+			// The last node does not give its key to the redeemer.
 			if rival {
 				step(backend.Acquire, backend.TicketTake)
 			} else {
 				w.mems[2].Refuse(backend.Acquire, errors.New("BUSY"))
 			}
+
 			lease := redeem(t, l, ticket)
 			inner, err := l.Acquire(lease.Context(), "x", pause, redlock.WithReentry())
 			require.NoError(t, err, "the ticket has brought the pause")
 			require.NoError(t, errors.Join(inner.Release(t.Context()), lease.Release(t.Context())))
+
 			synctest.Wait()
 			step(backend.Ticket, backend.TicketRestore)
 			w.mems[2].Refuse(backend.Acquire, nil)

@@ -71,9 +71,11 @@ func TestTicket_PassesTheLeaseToAnotherProcess_OnRedis(t *testing.T) {
 	a := locktest.StartACL(t, 3)
 	giver, taker := a.Locker(t, time.Second), a.Locker(t, time.Second)
 	require.NoError(t, giver.Init(t.Context()))
+
 	old := acquire(t, giver, "x", redlock.WithFencing(), redlock.WithLabel("web"))
 	require.NoError(t, taker.AskFor(t.Context(), "x"))
 	<-old.Wanted()
+
 	ticket := ticketOf(t, old, time.Minute)
 	require.ErrorIs(t, errOf(taker.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 
@@ -83,6 +85,7 @@ func TestTicket_PassesTheLeaseToAnotherProcess_OnRedis(t *testing.T) {
 	require.Equal(t, []string{lease.Token(), "worker"}, []string{s.Token, s.Label})
 	_, err := giver.Redeem(t.Context(), ticket)
 	require.Equal(t, &redlock.TicketError{Name: "x", Used: true}, err)
+
 	require.NoError(t, lease.Release(t.Context()))
 	next := tryAcquire(t, giver, "x", redlock.WithFencing())
 	require.Greater(t, next.Fence(), lease.Fence())
@@ -120,8 +123,10 @@ func TestTicket_OutlivesItsProcess(t *testing.T) {
 func TestRedeem_SucceedsOnceAtMost(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		giver, taker, _, ticket := w.givenAway(time.Minute)
-		leases, errs := make(chan *redlock.Lease, 20), make(chan error, 20)
-		for i := range 20 {
+
+		const redeemers = 20
+		leases, errs := make(chan *redlock.Lease, redeemers), make(chan error, redeemers)
+		for i := range redeemers {
 			w.callers.Go(func() {
 				lease, err := []*redlock.Locker{giver, taker}[i%2].Redeem(t.Context(), ticket)
 				if err != nil {
@@ -131,6 +136,7 @@ func TestRedeem_SucceedsOnceAtMost(t *testing.T) {
 				leases <- lease
 			})
 		}
+
 		w.callers.Wait()
 		close(leases)
 		close(errs)
@@ -152,10 +158,12 @@ func TestTicket_RefusesBadInputWithAdvice(t *testing.T) {
 			requireError(t, err, redlock.ErrConfig, what)
 			require.NotContains(t, err.Error(), ticket)
 		}
+
 		for _, changed := range []string{"", "x", token.TicketKind, ticket[1:], ticket[:len(ticket)-3], ticket + "AAAA", ticket[:40] + "A" + ticket[41:]} {
 			_, err := taker.Redeem(t.Context(), changed)
 			refused(err, "truncated or corrupted")
 		}
+
 		other := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithKeyPrefix("other:"))
 		_, err := other.Redeem(t.Context(), ticket)
 		refused(err, `key prefix "lock:"`)
@@ -165,22 +173,27 @@ func TestTicket_RefusesBadInputWithAdvice(t *testing.T) {
 
 		lease, err := redlock.Shard(taker).Redeem(t.Context(), ticket) // which all of that left as it was
 		require.NoError(t, err)
+
 		for _, stands := range []time.Duration{0, -1, 25 * time.Hour} {
 			_, err = lease.Ticket(t.Context(), stands)
 			refused(err, "must be valid")
 		}
+
 		inner, err := taker.Acquire(lease.Context(), "x", redlock.WithReentry())
 		require.NoError(t, err)
 		_, err = inner.Ticket(t.Context(), time.Minute)
 		refused(err, "nested")
+
 		both := acquireAll(t, giver, []string{"y", "z"})
 		_, err = both.Ticket(t.Context(), time.Minute)
 		refused(err, "a single exclusive lock")
+
 		again := acquire(t, giver, "job", redlock.WithOncePer(time.Hour), redlock.WithRerun())
 		_, err = again.Ticket(t.Context(), time.Minute)
 		refused(err, "repeat it")
 		require.NoError(t, again.Err())
 		require.NoError(t, lease.Err(), "a refusal changes nothing")
+
 		err = giver.Do(t.Context(), "do", func(ctx context.Context) error {
 			inside, _ := redlock.FromContext(ctx)
 			_, err := inside.Ticket(t.Context(), time.Minute)
@@ -199,6 +212,7 @@ func TestTicket_IsTextThatHidesTheToken(t *testing.T) {
 		data, err := base64.RawURLEncoding.DecodeString(ticket[len(token.TicketKind):])
 		require.NoError(t, err)
 		require.True(t, json.Valid(data[token.TicketSum:]))
+
 		lease := redeem(t, taker, ticket)
 		_, err = taker.Redeem(t.Context(), ticket)
 		require.NotContains(t, err.Error(), old.Token())
@@ -223,6 +237,7 @@ func TestTicket_KeepsOlderClientsOut(t *testing.T) {
 				require.Equal(t, []backend.Code{backend.Held, backend.Other, backend.Gone}, []backend.Code{r[0].Code, r[1].Code, r[2].Code})
 			}
 		}
+
 		lease := acquire(t, l, "x")
 		synctest.Wait() // what was not sent by then is not sent for a ticket
 		ticket := ticketOf(t, lease, time.Hour)
@@ -252,6 +267,7 @@ func TestTicket_MakesLocalWaitersFollowTheRedeemer(t *testing.T) {
 		giver, taker, old, ticket := w.givenAway(time.Minute)
 		require.Equal(t, redlock.ErrGivenAway, old.Release(t.Context()))
 		lease := redeem(t, taker, ticket)
+
 		next := acquire(t, giver, "y")
 		got := make(chan *redlock.Lease, 1)
 		for _, name := range []string{"x", "y"} {
@@ -261,11 +277,13 @@ func TestTicket_MakesLocalWaitersFollowTheRedeemer(t *testing.T) {
 				got <- lease
 			}()
 		}
+
 		time.Sleep(time.Second)
 		ticket = ticketOf(t, next, time.Minute) // while somebody waits for it here
 		other := redeem(t, taker, ticket)
 		time.Sleep(time.Minute)
 		require.Empty(t, got)
+
 		for _, l := range []*redlock.Lease{lease, other} {
 			freed := time.Now()
 			require.NoError(t, l.Release(t.Context()))

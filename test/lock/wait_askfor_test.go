@@ -64,6 +64,7 @@ func TestAskFor_LeavesAnOlderClientAlone(t *testing.T) {
 				require.Equal(t, want, r[0].Code)
 			}
 		}
+
 		older(backend.OK, backend.Call{Op: backend.Acquire})
 		require.NoError(t, l.AskFor(t.Context(), "x"))
 		older(backend.Mine, backend.Call{Op: backend.Extend})
@@ -128,6 +129,7 @@ func TestAskFor_GivesTheLockToTheProcessThatAsked(t *testing.T) {
 			return l.Acquire(w.ctx, hot, redlock.WithWait(time.Minute))
 		},
 	}
+
 	for name, acquire := range ways {
 		for _, others := range []int{0, 2} {
 			for _, roundTrip := range firstOrAll(t, 200*time.Millisecond, 30*time.Millisecond, 4*time.Millisecond, time.Millisecond, 100*time.Microsecond) {
@@ -172,6 +174,7 @@ func TestAskFor_KeepsItsPauseBesideAMultiLockThatAsks(t *testing.T) {
 		w.hold("other")
 		lease, err := p.Acquire(w.ctx, hot)
 		require.NoError(t, err)
+
 		w.join(3, other, plainKind)
 		require.NoError(t, asker.AskFor(w.ctx, hot))
 		w.wait(p, multiKind, redlock.WithAsking(), redlock.WithWait(2*readsEvery))
@@ -212,6 +215,7 @@ func TestWithAsking_GoesBeforeOtherWaiters(t *testing.T) {
 		inWorld(t, setup{}, func(t *testing.T, w *world) {
 			all, order := []*redlock.Locker{w.connected(), w.locker()}, make(chan string, 3)
 			held := acquire(t, all[0], "x")
+
 			wait := func(l *redlock.Locker, who string, opts ...redlock.LockOption) {
 				w.callers.Go(func() {
 					lease := acquire(t, l, "x", opts...)
@@ -221,10 +225,12 @@ func TestWithAsking_GoesBeforeOtherWaiters(t *testing.T) {
 				})
 				time.Sleep(time.Second)
 			}
+
 			for _, l := range all[:others] {
 				wait(l, "another")
 			}
 			wait(all[1], "the asker", opts...)
+
 			<-held.Wanted()
 			w.release(held)
 			require.Equal(t, "the asker", <-order)
@@ -258,7 +264,7 @@ func TestWithAsking_AsksNobodyForAJobThatIsDone(t *testing.T) {
 func TestWithAsking_EndsWhenTheBackoffPanics(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		holder := acquire(t, w.locker(), "x")
-		require.Panics(t, func() {
+		require.PanicsWithValue(t, "!", func() {
 			_, _ = w.locker().Acquire(t.Context(), "x", redlock.WithAsking(), redlock.WithBackoff(func(int) time.Duration { panic("!") }))
 		})
 		time.Sleep(time.Minute)
@@ -284,6 +290,7 @@ func TestWithAsking_AsksOneHolderOfASemaphore(t *testing.T) {
 				})
 			}()
 		}
+
 		time.Sleep(time.Second)
 		require.NoError(t, redlock.NewSemaphore(w.locker(), "imports", 8).Do(t.Context(), nothing, redlock.WithAsking()))
 		time.Sleep(time.Minute)
@@ -320,6 +327,7 @@ func TestWithAsking_GoesBeforeOtherWaitersOfASemaphore(t *testing.T) {
 				w.giveWayWhenAsked(l, permitOf(permits), &gaveWay)
 			}
 		}
+
 		l := w.process()
 		time.Sleep(5 * time.Second)
 		require.NoError(t, w.use(w.ctx, 0, l, permitOf(permits), 0, redlock.WithAsking(), redlock.WithWait(time.Minute)))

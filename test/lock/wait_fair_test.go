@@ -52,6 +52,7 @@ func TestWithFair_GrantsInOrder(t *testing.T) {
 			for i := range callers {
 				w.joinFair(i, all[i%4])
 			}
+
 			s := statusOf(t, all[1], "x")
 			require.Len(t, s.Queue, callers)
 			require.Len(t, s.Waiting, len(all))
@@ -61,10 +62,13 @@ func TestWithFair_GrantsInOrder(t *testing.T) {
 			for i, who := range s.Queue[:len(all)] { // a process shows the label of its first caller
 				require.True(t, strings.HasSuffix(who, fmt.Sprint(" caller ", i)), "%s at %d", who, i)
 			}
+
 			start := time.Now()
 			require.NoError(t, held.Release(t.Context()))
 			require.Equal(t, upTo(callers), w.order())
 			require.Less(t, time.Since(start), callers*20*time.Millisecond, "each was woken")
+
+			// Of the queue only its counter may remain, and that expires.
 			time.Sleep(time.Second)
 			require.Empty(t, leftOf(w.mems))
 			for _, n := range w.mems {
@@ -85,6 +89,8 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 		held := acquire(t, all[0], "x")
 		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
 		w.joinFair(1, all[1])
+
+		// The first waiter never acquires, so the lock stays reserved for it. No other caller gets in.
 		require.NoError(t, held.Release(t.Context()))
 		s := statusOf(t, all[2], "x")
 		require.False(t, s.Held, "it is nobody's yet: %+v", s)
@@ -97,6 +103,8 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 		require.ErrorIs(t, errOf(all[2].TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 		require.ErrorIs(t, errOf(all[0].TryAcquire(t.Context(), "x", redlock.WithFair())), redlock.ErrHeld)
 		require.Empty(t, w.granted())
+
+		// When that waiter leaves the queue, the next one gets the lock.
 		_, err := locktest.NodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
 			return backend.Call{
 				Op: backend.Leave, Key: "lock:x", WakeKey: backend.WakePrefix + "lock:x",
@@ -131,23 +139,30 @@ func TestWithFair_LeavesNoEntryWhenTheWaitEnds(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 		all := w.processes(2)
 		held := acquire(t, all[0], "x", redlock.WithFair())
+
+		// The wait ends by WithWait, by its context, or at once.
 		start := time.Now()
 		_, err := all[1].Acquire(t.Context(), "x", redlock.WithFair(), redlock.WithWait(300*time.Millisecond))
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		q := requireAs[*redlock.QuorumError](t, err)
 		require.Greater(t, q.RetryAfter, 5*time.Second, "what is left of the holder's lease")
 		require.InDelta(t, 300, time.Since(start).Milliseconds(), 50)
+
 		ctx := expiring(t, 5*time.Second) // several refreshes
 		_, err = all[1].Acquire(ctx, "x", redlock.WithFair())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.ErrorIs(t, errOf(all[1].TryAcquire(t.Context(), "x", redlock.WithFair())), redlock.ErrHeld)
+
 		time.Sleep(100 * time.Millisecond)
 		for _, key := range leftOf(w.mems) {
 			require.NotContains(t, key, "redlock:", "an entry was left")
 		}
+
 		require.NoError(t, held.Release(t.Context()))
 		tryAcquire(t, all[1], "x", redlock.WithFair())
+
+		// Close ends a wait, too.
 		closed := make(chan error)
 		go func() { time.Sleep(time.Second); closed <- all[0].Close() }()
 		require.ErrorIs(t, errOf(all[0].Acquire(t.Context(), "x", redlock.WithFair())), redlock.ErrClosed)
@@ -178,6 +193,7 @@ func TestWithFair_FailsWithErrQueueFull(t *testing.T) {
 		locktest.SetQueueCapacity(all[1], 2)
 		w.joinFair(0, all[1])
 		w.joinFair(1, all[1])
+
 		start := time.Now()
 		_, err := all[1].Acquire(t.Context(), "x", redlock.WithFair())
 		require.ErrorIs(t, err, redlock.ErrQueueFull)
@@ -185,6 +201,7 @@ func TestWithFair_FailsWithErrQueueFull(t *testing.T) {
 		require.NotErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, `the queue for "x" is full (2 places`)
 		require.Less(t, time.Since(start), 50*time.Millisecond)
+
 		require.NoError(t, held.Release(t.Context()))
 		require.Equal(t, upTo(2), w.order())
 	})
@@ -211,6 +228,7 @@ func TestWithFair_CombinesWithFencingAndReentry(t *testing.T) {
 			}()
 			time.Sleep(20 * time.Millisecond)
 		}
+
 		last := one.Fence()
 		require.NoError(t, one.Release(t.Context()))
 		for range 4 {
@@ -218,6 +236,7 @@ func TestWithFair_CombinesWithFencingAndReentry(t *testing.T) {
 			require.Greater(t, fence, last)
 			last = fence
 		}
+
 		time.Sleep(100 * time.Millisecond)
 		require.Empty(t, leftOf(w.mems))
 		require.False(t, isQueued(l, "x"))
@@ -303,6 +322,7 @@ func TestWithFair_ServesCallersThatTheNodesOrderDifferently(t *testing.T) {
 			one.fault(i, fault{slow: slow})
 			other.fault(2-i, fault{slow: slow})
 		}
+
 		for range 20 {
 			held := acquire(t, holder, "x", redlock.WithFair())
 			w.start(0, one.Locker, named("x"), 0, redlock.WithFair())
@@ -351,6 +371,7 @@ func TestWithFair_GrantsInOrder_OnRedis(t *testing.T) {
 		require.Equal(t, upTo(callers), w.order(), name)
 		return p50(t, name, w.gaps())
 	}
+
 	servers := startServers(t, 3)
 	all := servers.processes(t, 4, patient)
 	gap := inOrder("three masters", all, 40, nil, redlock.WithFencing(), redlock.WithLabel("a label"))
@@ -409,12 +430,14 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 		queueAsTold(t, overAddrs(t, addrs), sayJoined)
 		return
 	}
+
 	servers, l := onServers(t)
 	held := acquire(t, l, "x", redlock.WithFair(), redlock.WithFencing())
 	var children []*child
 	for range processes {
 		children = append(children, startChild(t, servers.addrs()))
 	}
+
 	for i := range callers {
 		switch i {
 		case callers / 4:
@@ -429,6 +452,8 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 		require.True(t, joined)
 		queued(t, l, i+1)
 	}
+
+	// The fencing tokens that the children print show the order of the grants.
 	start := time.Now()
 	_ = held.Release(context.Background()) // a busy machine may be late: the order counts
 	var mu sync.Mutex
@@ -451,6 +476,7 @@ func TestWithFair_OrdersManyProcesses_OnRedis(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	require.Len(t, fences, callers)
 	order := upTo(callers)
 	slices.SortFunc(order, func(a, b int) int { return int(fences[a]) - int(fences[b]) }) // #nosec G115 -- below 2^53
@@ -466,6 +492,7 @@ func TestWithFair_SkipsKilledProcesses_OnRedis(t *testing.T) {
 		queueAsTold(t, overAddrs(t, addrs))
 		return
 	}
+
 	servers, l := onServers(t)
 	held := acquire(t, l, "x", redlock.WithFair())
 	var children []*child
@@ -474,6 +501,7 @@ func TestWithFair_SkipsKilledProcesses_OnRedis(t *testing.T) {
 		require.NoError(t, errOf(fmt.Fprintln(children[i].tell, i)))
 		queued(t, l, i+1)
 	}
+
 	for _, c := range children[:2] { // the first, and the second with it
 		c.end()
 	}
@@ -481,8 +509,9 @@ func TestWithFair_SkipsKilledProcesses_OnRedis(t *testing.T) {
 	_ = held.Release(context.Background())
 	text, ok := children[2].next("got")
 	took := time.Since(killed)
+
 	require.True(t, ok)
-	require.Contains(t, text, "2 ")
+	require.Regexp(t, `^2 \d+$`, text, "the number of the third caller, and its fencing token")
 	t.Logf("after %v", took)
 	require.Less(t, took, 2*time.Second+500*time.Millisecond, "the lease, and a slow machine")
 }

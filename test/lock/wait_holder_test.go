@@ -120,6 +120,7 @@ func TestWithHolderWait_EndsInAnOutage(t *testing.T) {
 			inCase(t, name+"/"+k.name, setup{nodes: 1, delay: region}, func(t *testing.T, w *world) {
 				lockers := w.processes(2)
 				c.fault(w.mems)
+
 				for _, l := range slices.Concat(lockers, lockers) {
 					w.callers.Go(func() {
 						var err error
@@ -229,7 +230,9 @@ func TestWithHolderWait_AMultiLockLearnsFromTheOneThatPollsForIt(t *testing.T) {
 	inWorld(t, oneNode, func(t *testing.T, w *world) {
 		l := w.process()
 		w.mems.Put("lock:"+hot, "other", 2*time.Minute)
-		w.callers.Go(func() { assert.Error(t, w.use(expiring(t, time.Minute), 0, l, multiKind, 0)) })
+		w.callers.Go(func() {
+			assert.ErrorIs(t, w.use(expiring(t, time.Minute), 0, l, multiKind, 0), context.DeadlineExceeded)
+		})
 		w.settle()
 		time.AfterFunc(time.Second, w.mems.Kill)
 

@@ -36,6 +36,7 @@ func TestAcquire_SendsOnePlainSetForAFreeLock(t *testing.T) {
 			w.release(lease)
 			require.Len(t, w.sentBy(l), 1)
 		}
+
 		isPlain()
 		require.Zero(t, subscriptions(l))
 
@@ -56,6 +57,7 @@ func TestAcquire_SendsOnePlainSetForAFreeLock_OnRedis(t *testing.T) {
 	locktest.StopListWatch(l)
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "warm", nothing))
+
 	require.NoError(t, a.Admins[0].ConfigResetStat(t.Context()).Err())
 	lease := acquire(t, l, "x", redlock.WithoutRenewal())
 	stats := a.Admins[0].Info(t.Context(), "commandstats").Val()
@@ -71,6 +73,7 @@ func TestAcquire_QueuesOneEntryPerProcess(t *testing.T) {
 		for i := range callers {
 			w.start(i, l, k, 0)
 		}
+
 		time.Sleep(3 * time.Second)
 		w.sentBy(l)
 		time.Sleep(waited)
@@ -82,6 +85,7 @@ func TestAcquire_QueuesOneEntryPerProcess(t *testing.T) {
 		for _, c := range calls {
 			require.Contains(t, []backend.Op{backend.Register, backend.Read}, c.Op, "a poll asks for no vote")
 		}
+
 		w.release(held)
 		require.Len(t, w.order(), callers)
 		w.settle()
@@ -142,6 +146,7 @@ func TestAcquire_KeepsItsPlaceWhenAnEarlierCallerGivesUp(t *testing.T) {
 		w.join(0, all[1], behind(k))
 		w.join(1, all[0], k)
 		w.join(2, all[2], behind(k))
+
 		time.Sleep(5 * time.Second)
 		giveUp()
 		w.settle()
@@ -185,6 +190,7 @@ func TestAcquire_KeepsOrderAndPaceWhileANodeHangs(t *testing.T) {
 					}
 					w.mems[1].Hang()
 					defer w.mems[1].Resume()
+
 					freed := w.release(held)
 					require.Equal(t, upTo(4), w.order())
 					w.within(20, w.lastGrant().Sub(freed)-10*time.Millisecond, "four grants")
@@ -200,9 +206,11 @@ func TestAcquire_OutlastsAnOutageOfAllNodes(t *testing.T) {
 		for i, l := range w.processes(3) {
 			w.join(i, l, k)
 		}
+
 		w.mems.Hang()
 		time.Sleep(30 * time.Second)
-		require.Error(t, held.Err())
+		require.ErrorIs(t, held.Err(), redlock.ErrLost)
+
 		w.mems.Resume()
 		back := time.Now()
 		require.Len(t, w.order(), 3)
@@ -221,10 +229,12 @@ func TestAcquire_IsDelayedOnceByDeadWaiters(t *testing.T) {
 			time.Sleep(330 * time.Millisecond)
 		}
 		w.join(0, l, behind(k))
+
 		for _, die := range deaths {
 			die()
 		}
 		require.Len(t, w.entries(0, k), 6)
+
 		freed := w.release(held)
 		w.within(6, w.lastGrant().Sub(freed)-waiters.EntryLife-5*time.Millisecond, "after the life of an entry")
 	})
@@ -236,10 +246,12 @@ func TestClose_LeavesTheQueueAtOnce(t *testing.T) {
 		w.callers.Go(func() { assert.ErrorIs(t, w.use(w.ctx, -1, closing, k, 0), redlock.ErrClosed) })
 		w.settle()
 		w.join(0, w.process(), k)
+
 		require.NoError(t, closing.Close())
 		for node := range w.mems {
 			require.Len(t, w.entries(node, k), 1)
 		}
+
 		freed := w.release(held)
 		w.within(4, w.lastGrant().Sub(freed), "from the release to the grant")
 	})
@@ -255,6 +267,8 @@ func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
 			for i := range 3 { // what undoes it is faster, if it can be
 				a.fault(i, fault{slow: 20 * time.Millisecond, only: []backend.Op{backend.Register}})
 			}
+
+			// The caller gives up a millisecond later each time, and so at every step of joining the queue.
 			listed := false
 			for after := range 120 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(after)*time.Millisecond)
@@ -269,6 +283,7 @@ func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
 					require.NotContains(t, n.Keys(), list, "given up after %d ms", after)
 				}
 			}
+
 			require.True(t, listed, "it never got as far")
 			require.NoError(t, lease.Release(t.Context()))
 		})
@@ -419,6 +434,7 @@ func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 		require.NoError(t, err)
 		held = append(held, lease)
 	}
+
 	var inside atomic.Int32
 	for _, l := range slices.Repeat(all, 2) {
 		w.callers.Go(func() {
@@ -435,6 +451,7 @@ func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 			}
 		})
 	}
+
 	require.ErrorIs(t, errOf(k.acquire(ctx, all[1], redlock.WithWait(100*time.Millisecond))), redlock.ErrHeld, k.name)
 	for _, lease := range held {
 		w.release(lease)

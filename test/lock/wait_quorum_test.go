@@ -146,6 +146,7 @@ func TestWithQuorumWait_CallersThatQueueInAQuarantineNeedALongerWait(t *testing.
 				time.Sleep(2 * time.Second)
 				return nil
 			}
+
 			for _, l := range processes {
 				w.callers.Go(func() {
 					if err := l.Do(w.ctx, "x", work, redlock.WithWait(wait), outlasts); err != nil {
@@ -183,6 +184,7 @@ func TestWithQuorumWait_CallersDoNotEachPoll(t *testing.T) {
 		},
 		func(m memNodes) { m.Refuse(backend.Acquire, nil) },
 	}
+
 	for _, fault := range []outage{stillLoading, noReplicas} {
 		cost := func(callers int) (calls int) {
 			inWorld(t, oneNode, func(t *testing.T, w *world) {
@@ -192,6 +194,7 @@ func TestWithQuorumWait_CallersDoNotEachPoll(t *testing.T) {
 				for i := range callers {
 					all.Go(func() { assert.NoError(t, l.Do(w.ctx, fmt.Sprint(i), nothing, redlock.WithWait(0), outlasts)) })
 				}
+
 				time.Sleep(2 * time.Second)
 				used := func() int { dials, _ := w.mems[0].Connections(); return dials + w.mems[0].Commands() }
 				before := used()
@@ -202,6 +205,7 @@ func TestWithQuorumWait_CallersDoNotEachPoll(t *testing.T) {
 			})
 			return calls
 		}
+
 		one := cost(1)
 		require.Positive(t, one, fault.name)
 		require.Less(t, cost(1000), 2*one, fault.name)
@@ -259,7 +263,7 @@ func TestWithQuorumWait_AJobThatHasFinishedIsNotLost(t *testing.T) {
 	}
 }
 
-func TestWithQuorumWait_Redeem(t *testing.T) {
+func TestWithQuorumWait_RedeemOutlastsAnOutage(t *testing.T) {
 	inWorld(t, oneNode, func(t *testing.T, w *world) {
 		ticket, l := ticketOf(t, w.hold("x"), time.Minute), w.process()
 		hanging.lasting(w, 3*time.Second)
@@ -267,7 +271,7 @@ func TestWithQuorumWait_Redeem(t *testing.T) {
 	})
 }
 
-func TestWithQuorumWait_Extend(t *testing.T) {
+func TestWithQuorumWait_ExtendOutlastsAnOutageUntilTheLeaseEnds(t *testing.T) {
 	for _, fault := range []outage{killed, hanging, stillLoading} {
 		inCase(t, fault.name, oneNode, func(t *testing.T, w *world) {
 			l := w.process()
@@ -286,7 +290,7 @@ func TestWithQuorumWait_Extend(t *testing.T) {
 	}
 }
 
-func TestWithQuorumWait_Release(t *testing.T) {
+func TestWithQuorumWait_ReleaseOutlastsAnOutage(t *testing.T) {
 	for _, fault := range []outage{killed, hanging, stillLoading, answersLost} {
 		inCase(t, fault.name, oneNode, func(t *testing.T, w *world) {
 			var reports atomic.Int32
@@ -296,6 +300,7 @@ func TestWithQuorumWait_Release(t *testing.T) {
 			}}))
 			lease, job := acquire(t, l, "x"), acquire(t, l, "job", redlock.WithOncePer(time.Hour))
 			require.NoError(t, job.MarkDone(w.ctx))
+
 			fault.lasting(w, 3*time.Second)
 			ended, cancel := context.WithCancel(w.ctx)
 			cancel()
@@ -305,6 +310,7 @@ func TestWithQuorumWait_Release(t *testing.T) {
 			both.Wait()
 			w.gone("lock:x")
 			require.EqualValues(t, 2, reports.Load())
+
 			time.Sleep(13 * time.Second)
 			status, err := l.Job(w.ctx, "job")
 			require.NoError(t, err)
@@ -356,6 +362,7 @@ func TestWithQuorumWait_BelongsToTheHolder(t *testing.T) {
 		require.NoError(t, first.Release(w.ctx))
 		outer := <-next
 		require.Equal(t, first.Token(), outer.Token())
+
 		inner, err := l.Acquire(outer.Context(), "x", redlock.WithReentry())
 		require.NoError(t, err)
 		require.NoError(t, outer.Release(w.ctx))

@@ -36,6 +36,7 @@ func TestP03_Acquire_WaitsThroughHeldNoQuorumAndQuarantine(t *testing.T) {
 			l := w.connected()
 			c.obstacle(w.mems)
 			defer w.mems.Resume()
+
 			start := time.Now()
 			lease := acquire(t, l, "x", redlock.WithTTL(time.Second))
 			require.GreaterOrEqual(t, time.Since(start), c.from)
@@ -56,6 +57,7 @@ func TestAcquire_GivesAFullTTLAfterALongWait(t *testing.T) {
 			var r recorder
 			later(t, acquire(t, w.locker(), "x", redlock.WithTTL(ttl)), hold)
 			synctest.Wait()
+
 			l, start := w.locker(r.hooks()), time.Now()
 			require.Zero(t, took(func() { require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld) }))
 			lease, err := l.Acquire(context.Background(), "x", redlock.WithTTL(time.Second))
@@ -63,6 +65,7 @@ func TestAcquire_GivesAFullTTLAfterALongWait(t *testing.T) {
 			got := time.Now()
 			require.WithinRange(t, got, start.Add(hold), start.Add(hold+600*time.Millisecond), "one backoff after the release")
 			require.GreaterOrEqual(t, time.Until(lease.Until()), 900*time.Millisecond, "a fresh, full TTL")
+
 			time.Sleep(500 * time.Millisecond)
 			renewed := r.read().renewedAt
 			require.Len(t, renewed, 1)
@@ -91,6 +94,7 @@ func TestP03_Acquire_SaysWhatEndedTheWait(t *testing.T) {
 			inCase(t, name+backoff, setup{ttl: time.Minute}, func(t *testing.T, w *world) {
 				held := acquire(t, w.connected(), "x")
 				synctest.Wait()
+
 				ctx, cancel := context.WithTimeoutCause(t.Context(), c.after, c.cause)
 				defer cancel()
 				var wait []redlock.LockOption
@@ -99,6 +103,7 @@ func TestP03_Acquire_SaysWhatEndedTheWait(t *testing.T) {
 				} else if errors.Is(c.end, context.Canceled) {
 					ctx = cancelling(t, c.after, c.cause)
 				}
+
 				start := time.Now()
 				_, err := w.locker(opts...).Acquire(ctx, "x", wait...)
 				require.Equal(t, c.after, time.Since(start))
@@ -109,6 +114,7 @@ func TestP03_Acquire_SaysWhatEndedTheWait(t *testing.T) {
 				if c.after > 0 {
 					require.InDelta(t, 59, requireAs[*redlock.QuorumError](t, err).RetryAfter.Seconds(), 1.1, "what is left of the holder's lease")
 				}
+
 				require.NoError(t, held.Release(t.Context()))
 			})
 		}
@@ -124,6 +130,7 @@ func TestWithWait_EndsInTimeWhateverTheNodesDo(t *testing.T) {
 			a := w.locker()
 			w.warm(a)
 			o.begin(w.mems)
+
 			for _, wait := range []time.Duration{100 * time.Millisecond, time.Second, 1300 * time.Millisecond} {
 				for range 10 {
 					var err error
@@ -133,6 +140,7 @@ func TestWithWait_EndsInTimeWhateverTheNodesDo(t *testing.T) {
 					require.LessOrEqual(t, d, wait+250*time.Millisecond, "%v", err)
 				}
 			}
+
 			o.end(w.mems)
 			_ = lease.Release(t.Context())
 		})
@@ -167,6 +175,7 @@ func TestWithWait_IsOneRoundForZeroAndEndlessForForever(t *testing.T) {
 			require.LessOrEqual(t, time.Since(start), 50*time.Millisecond)
 			require.Equal(t, 3, l.count(backend.Acquire)-before, "one SET per node with a wait of %v", wait)
 		}
+
 		start := time.Now()
 		_, err := w.locker().Acquire(expiring(t, 5*time.Minute), "x", redlock.WithWait(redlock.Forever))
 		require.Equal(t, 5*time.Minute, time.Since(start))
@@ -179,7 +188,7 @@ func TestWithWait_IsOneRoundForZeroAndEndlessForForever(t *testing.T) {
 //gotest:compute
 func TestAcquire_KeepsNothingOfFailedRounds(t *testing.T) {
 	testmain.Long(t)
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+	inCase(t, "memory and the error do not grow", setup{nodes: 1}, func(t *testing.T, w *world) {
 		var polls atomic.Int64
 		lease := acquire(t, w.locker(), "x")
 		a := w.through(func(b batch) error { // it cannot be woken, so it polls by its backoff
@@ -188,25 +197,29 @@ func TestAcquire_KeepsNothingOfFailedRounds(t *testing.T) {
 			}
 			return b.send()
 		}, pauseOf(5*time.Millisecond))
+
 		ctx := expiring(t, 4*time.Minute)
 		done := make(chan error)
 		go func() {
 			_, err := a.Acquire(ctx, "x")
 			done <- err
 		}()
-		time.Sleep(time.Minute) // what is allocated once is
+
+		time.Sleep(time.Minute) // the measurement leaves out what is allocated only once
 		before := heapInUse()
 		time.Sleep(2 * time.Minute)
 		after := heapInUse()
-		require.Less(t, after, before+1<<20)
+		require.Less(t, after, before+1<<20, "less than 1 MiB more")
+
 		err := <-done
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.Less(t, len(err.Error()), 500, "the last round, not every one")
-		require.Greater(t, polls.Load(), int64(40_000))
+		require.Greater(t, polls.Load(), int64(40_000), "most of a poll every 5 ms for four minutes")
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	inWorld(t, setup{}, func(t *testing.T, w *world) {
+
+	inCase(t, "the error has only the last round's failures", setup{}, func(t *testing.T, w *world) {
 		w.mems[:2].Kill()
 		_, err := w.locker().Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
 		q := requireAs[*redlock.QuorumError](t, err)
@@ -349,7 +362,7 @@ func TestWithBackoff_MayUseTheLockerOrPanic(t *testing.T) {
 
 			w.mems[2].Delay(5 * time.Millisecond) // its answer comes when the round is decided
 			soon("a Backoff that panicked has left a guard behind", func() {
-				require.Panics(t, func() { _ = wait(func(int) time.Duration { panic("mine") }) })
+				require.PanicsWithValue(t, "mine", func() { _ = wait(func(int) time.Duration { panic("mine") }) })
 				require.NoError(t, lease.Release(t.Context()))
 				require.NoError(t, l.Do(t.Context(), "x", nothing))
 				require.NoError(t, l.Close())

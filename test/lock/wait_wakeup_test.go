@@ -52,12 +52,14 @@ func TestRelease_WakesAWaiterInAnotherProcess(t *testing.T) {
 					if time.Sleep(time.Millisecond); c.passed {
 						w.mems[node].Delete("lock:" + hot)
 					}
+
 					w.start(0, b, plainKind, 0)
 					if time.Sleep(c.wait); c.killed {
 						require.True(t, isQueued(b, hot))
 						w.mems[node].Kill()
 						time.Sleep(c.wait)
 					}
+
 					released := w.release(held)
 					w.callers.Wait()
 					require.Less(t, time.Since(released), 5*time.Millisecond, "it waited for the poll")
@@ -76,6 +78,7 @@ func TestRelease_WakesEveryKind(t *testing.T) {
 			w.join(i, l, k)
 			time.Sleep(time.Duration(i) * 430 * time.Millisecond)
 			w.sentBy(l)
+
 			freed := w.release(held)
 			took, limit := w.lastGrant().Sub(freed), 2.0 // the release and the wake-up, and the round
 			polled := slices.ContainsFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op == backend.Register })
@@ -125,6 +128,7 @@ func TestRelease_WakesThroughTheNewMasterOfASentinelGroup(t *testing.T) {
 			a := locktest.OverGroup(t, f)
 			b := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 			require.NoError(t, a.Init(t.Context()))
+
 			for _, mem := range f.Mems {
 				mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
 			}
@@ -207,6 +211,7 @@ func TestRelease_LeavesTheLockToADistantWaiter(t *testing.T) {
 			held := acquire(t, a, "x")
 			woken := wants(t, b)
 			time.Sleep(8 * roundTrip) // it has registered, and its poll is far off
+
 			freed := time.Now()
 			require.NoError(t, held.Release(t.Context()))
 			time.Sleep(c.later)
@@ -216,6 +221,7 @@ func TestRelease_LeavesTheLockToADistantWaiter(t *testing.T) {
 			case <-again:
 				t.Fatal("the releaser acquired the lock before the process that it woke")
 			}
+
 			require.LessOrEqual(t, time.Since(freed), 3*c.woken, "a wake-up and two round trips, with no split vote")
 			require.NoError(t, held.Release(t.Context()))
 			require.NoError(t, (<-again).Release(t.Context()))
@@ -243,6 +249,7 @@ func TestAcquire_FollowsAShortLeaseAtOnce(t *testing.T) {
 				}
 				w.settle()
 			}
+
 			began := w.release(first)
 			w.callers.Wait()
 			require.Less(t, time.Since(began), time.Duration(len(c.waiters))*hold)
@@ -333,6 +340,7 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 			nodes, opts := servers.restricted(t, rule), withTTLs(longTTL, redlock.WithNodeTimeout(ttl/2))
 			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
 			require.NoError(t, a.Init(t.Context()))
+
 			if rule == "+@all" {
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
@@ -340,6 +348,7 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 				defer cancel()
 				wg.Go(func() { killEars(ctx, servers) })
 			}
+
 			for _, lasts := range []time.Duration{ttl, longTTL, ttl, longTTL} {
 				lease := acquire(t, a, "x", redlock.WithoutRenewal(), redlock.WithTTL(lasts))
 				got := make(chan error, 1)
@@ -417,11 +426,13 @@ func TestRelease_WakesAnotherProcess_OnRedis(t *testing.T) {
 		}
 		require.Less(t, p50(t, name, gaps), within, "%s: that is no wake-up, but the poll", name)
 	}
+
 	for _, n := range []int{1, 3, 5} {
 		two := startServers(t, n).processes(t, 2)
 		wakes(fmt.Sprint(n, " nodes"), two, 100, 100*time.Millisecond)
 		wakes(fmt.Sprint(n, " nodes, fair"), two, 50, waiters.PollEvery/2, redlock.WithFair())
 	}
+
 	c, last := locktest.StartCluster(t, 3, 0), "bucket"
 	for cluster.BucketFor(last, 0, 1) < 48 { // on another master than the one at which the waiters listen
 		last += "x"
@@ -466,6 +477,7 @@ func TestAcquire_StarvesNoProcess_OnRedis(t *testing.T) {
 	const processes, callers = 4, 8
 	all := startServers(t, 3).processes(t, processes)
 	ctx := expiring(t, 4*time.Second)
+
 	var counts [processes]atomic.Int64
 	var inside atomic.Int64
 	var wg sync.WaitGroup
@@ -492,6 +504,7 @@ func TestAcquire_StarvesNoProcess_OnRedis(t *testing.T) {
 		}
 	}
 	wg.Wait()
+
 	least, most := counts[0].Load(), counts[0].Load()
 	for i := range counts {
 		least, most = min(least, counts[i].Load()), max(most, counts[i].Load())

@@ -141,6 +141,7 @@ func (w *workload) play() []string {
 		err := l.Shutdown(ctx)
 		w.expect(err == nil, "Shutdown: %v", err)
 	}
+
 	if w.faulty {
 		for _, m := range w.mems[w.rand.IntN(len(w.mems)):] {
 			repeat(length/2, func(r *rand.Rand) { afflict(r, m) })
@@ -152,6 +153,7 @@ func (w *workload) play() []string {
 	for range 4 + w.rand.IntN(6) {
 		repeat(w.hold+w.trip, func(r *rand.Rand) { w.call(ctx, r) })
 	}
+
 	tasks.Wait()
 	w.expect(w.grants > 0 || w.faulty, "no lock was granted")
 
@@ -200,6 +202,7 @@ func (w *workload) call(run context.Context, r *rand.Rand) {
 	if kind != "shared" && r.IntN(2) == 0 {
 		opts = append(opts, redlock.WithFencing())
 	}
+
 	err := w.do(ctx, r, kind, opts)
 	w.expect(run.Err() == nil, "%s hung: %v", kind, err)
 	w.expect(w.faulty || slices.ContainsFunc(allowed, func(e error) bool { return errors.Is(err, e) }), "%s failed without a fault: %v", kind, err)
@@ -212,6 +215,7 @@ func (w *workload) do(ctx context.Context, r *rand.Rand, kind string, opts []red
 		w.work(r, lease, kind)
 		return nil
 	}
+
 	switch kind {
 	case "fair":
 		return l.Do(ctx, name, work, append(opts, redlock.WithFair())...)
