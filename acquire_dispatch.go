@@ -9,7 +9,7 @@ import (
 )
 
 // This file has what surrounds the retry loop of redlock.go: the hooks of a call, and the setup of each attempt. wait.go
-// waits between attempts, contend.go handles an attempt that lost, and admit.go one that won.
+// waits between attempts, acquire_refusal.go handles an attempt that lost, and acquire_admission.go one that won.
 
 // TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
@@ -21,7 +21,7 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 		return nil, err
 	}
 
-	// Package redsync also calls TryAcquire to extend a mutex of which it knows only the value (byvalue.go).
+	// Package redsync also calls TryAcquire to extend a mutex of which it knows only the value (redsync_support.go).
 	if terms := r.opts.byValue; terms != nil && terms.Adopts {
 		r.kind = kindAdopt
 	}

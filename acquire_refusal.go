@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file handles a lost round: it finds out what blocks the lock, and decides whether to try again. split.go
+// This file handles a lost round: it finds out what blocks the lock, and decides whether to try again. acquire_splitvote.go
 // resolves a split vote.
 
 // explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.

@@ -54,13 +54,13 @@ type callOptions struct {
 	noWait       bool // the call is a TryAcquire
 }
 
-// admission has the steps that admit the caller once the lock is won (admit.go).
+// admission has the steps that admit the caller once the lock is won (acquire_admission.go).
 type admission struct {
 	job   *marker.Job   // nil without a period or tick
 	crash *marker.Crash // nil without WithCrashPause
 }
 
-// attemptHistory is what a call has learned from its attempts so far (contend.go).
+// attemptHistory is what a call has learned from its attempts so far (acquire_refusal.go).
 type attemptHistory struct {
 	attempts      int
 	permitsTried  int        // by a semaphore, since the call last waited for a quorum

@@ -69,23 +69,24 @@
 // Paths that begin with docs/ are pages of the manual, in this module's repository.
 package redlock
 
-// For maintainers: redlock.go has the algorithm, and leasedriver.go shows how the private types fit together. The
-// comments of this package use these terms:
+// For maintainers: redlock.go has the algorithm, and lease_driver.go shows how the private types fit together. A file's
+// name begins with its family: acquire_ leads from a call to its lease, wait_ lies between its attempts, lease_ keeps
+// and ends what was won, and job_ lets several hosts run a job once. The comments of this package use these terms:
 //
 //	token         the random value of a lock's key; not the fencing token
 //	round         one request to all nodes; its verdict is the outcome, or the error that explains it
 //	attempt       the effort to acquire a lock with one token
 //	try           one pass of the retry loop, which may make many attempts; also a call that waits for no holder
-//	split vote    simultaneous attempts have each got some nodes, and none a quorum (split.go)
+//	split vote    simultaneous attempts have each got some nodes, and none a quorum (acquire_splitvote.go)
 //	queue         the processes that wait for a lock, as the nodes store them
 //	line          the callers of one Locker that wait for a lock; they share one entry in its queue (wait.go)
-//	hand-over     a release passes the lease, with its token, to a waiter of the same Locker (release.go)
+//	hand-over     a release passes the lease, with its token, to a waiter of the same Locker (lease_release.go)
 //	generation    the number of a token's current holder; a hand-over or a ticket raises it
-//	admission     the steps between winning a lock and returning its lease (admit.go)
-//	run record    what the nodes store about a run of a job (history.go)
-//	crash marker  a key that only an orderly release deletes; a caller that finds it begins a crash pause (once.go)
-//	long          with a TTL above the max TTL; a refresh confirms long keys without prolonging them (long.go)
-//	mutex         apart from sync.Mutex, a lock of package redsync; its options have byValue set (byvalue.go)
+//	admission     the steps between winning a lock and returning its lease (acquire_admission.go)
+//	run record    what the nodes store about a run of a job (job_history.go)
+//	crash marker  a key that only an orderly release deletes; a caller that finds it begins a crash pause (job_options.go)
+//	long          with a TTL above the max TTL; a refresh confirms long keys without prolonging them (lease_longttl.go)
+//	mutex         apart from sync.Mutex, a lock of package redsync; its options have byValue set (redsync_support.go)
 //	dead ticket   a ticket that can never be redeemed, but whose keys may still block the lock (ticket.go)
 //	foreign       of a key, written by another library; of a seal, written with other settings
 //	owed          of a call, sent again until the node has answered it

@@ -27,10 +27,10 @@ import (
 //	└─ while acquiring ┘                       └ while held ─┘
 //
 //   - A request is one call of Acquire or a variant. It waits, and makes attempts.
-//   - An attempt asks the nodes for the lock, with a new token (redlock.go, attempt.go, split.go).
-//   - The driver of an attempt that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go,
-//     release.go).
-//   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (hold.go, reentry.go).
+//   - An attempt asks the nodes for the lock, with a new token (redlock.go, acquire_attempt.go, acquire_splitvote.go).
+//   - The driver of an attempt that has won renews the lease and ends it (lease_*.go).
+//   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (lease_hold.go,
+//     lease_reentry.go).
 //
 // Only these files take the driver's mutex or read its state, which test/repo checks.
 
@@ -45,7 +45,7 @@ type leaseDriver struct {
 	opts        *lockSettings // the call's options; read-only, and often shared with the Locker
 	decided     chan struct{} // signaled when the acquire or release round is decided; nil between rounds
 	extending   *extendResult // of the extend round in flight; created by the first to wait for it
-	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (hold.go)
+	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (lease_hold.go)
 	releaseDone chan struct{} // closed when the running Release ends; created by a concurrent Release
 	left        time.Duration // the remaining validity when Release was first called
 
@@ -127,7 +127,8 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}
 
-	// The attempt asks for at most the max TTL (long.go). The TTL is cut only now, since AskForFence needs all of it.
+	// The attempt asks for at most the max TTL (lease_longttl.go). The TTL is cut only now, since AskForFence
+	// needs all of it.
 	s.TTL = min(opts.ttl, l.settings.maxTTL)
 	ld.prepareFor(opts.ttl)
 

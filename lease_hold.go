@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file connects a Lease to its leaseDriver, apart from nesting (reentry.go). A driver may serve several Leases:
+// This file connects a Lease to its leaseDriver, apart from nesting (lease_reentry.go). A driver may serve several Leases:
 // one after another through hand-overs, and nested ones at once. So the methods check that their Lease is still the
 // current holder. They take the driver's mutex themselves, unless their comment says that it must be held.
 //

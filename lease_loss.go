@@ -8,7 +8,7 @@ import (
 )
 
 // This file ends a lease without a release: it is lost, reaches its max hold, or its Locker is closed. Start at
-// leaseDriver.end. release.go has the orderly end.
+// leaseDriver.end. lease_release.go has the orderly end.
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
 // becomes of the keys (protocol.Ending). ld.mu must be held.

@@ -26,8 +26,8 @@ import (
 // To add a LockOption of a call, such as WithMinHold:
 //
 //  1. Add a field to one group of lockSettings: leaseOptions, holdOptions, waitOptions or jobOptions.
-//  2. In calls.go, add a bit to optionSet and a row to optionTable, which says to which calls the option applies. If a
-//     call refuses the option, give the reason in whyRefused.
+//  2. In options_table.go, add a bit to optionSet and a row to optionTable, which says to which calls the option applies.
+//     If a call refuses the option, give the reason in whyRefused.
 //  3. Write a With function that returns a lockOption, which sets the field and adds the bit to lockSettings.given.
 //  4. Set its default in defaults, and validate it in lockSettings.check. The call finds the value in request.opts.
 //  5. In docs/reference.md add a row under "Options", and name the calls to which the option does not apply under "Calls
@@ -36,7 +36,8 @@ import (
 //
 // A duration needs a checked range or clock.Bound, and a row in test/durations. A checked range gets a row in docs/limits.md.
 //
-// For an environment variable, also extend envSettings and envOption in env.go. Flags are in internal/cli/grammar.go.
+// For an environment variable, also extend envSettings and envOption in options_env.go. Flags are in
+// internal/cli/grammar.go.
 
 // Forever makes [WithWait] wait until the context is done, and lifts the limit of [WithMaxHold]. It is the default of
 // both. Any other duration of more than a hundred years counts as a hundred, unless it is refused.

@@ -13,7 +13,7 @@ import (
 // This file is the Redlock algorithm, from an acquire to its release. Begin with runRound, which has its five steps.
 //
 //	Acquire
-//	└─ acquire                   the retry loop; limits.go decides for how long it goes on
+//	└─ acquire                   the retry loop; acquire_deadlines.go decides for how long it goes on
 //	   └─ try                    waits for a holder, if the call may (wait.go)
 //	      └─ attempt             draws a new token
 //	         └─ runRound
@@ -27,7 +27,7 @@ import (
 // The SET itself is in writeAcquire, in internal/core/redisconn/locks.go. A script takes its place if the call needs
 // more, such as a label, a fencing token or the queue. The compare-and-delete is internal/core/scripts/release.lua.
 //
-// Between the acquire and the release, renewal.go keeps the lease alive. locker.go has the Locker and New.
+// Between the acquire and the release, lease_renewal.go keeps the lease alive. locker.go has the Locker and New.
 
 // Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
 // or nodes are in quarantine, until ctx ends or the limit of [WithWait] or [WithHolderWait] is reached. ctx bounds the
@@ -68,7 +68,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 	now := time.Now()
 	r.limits = newLimits(&r.opts, tick, now)
 
-	// During an outage the calls of a Locker take turns to try the nodes (quorumwait.go).
+	// During an outage the calls of a Locker take turns to try the nodes (wait_quorum.go).
 	turns := r.l.newQuorumWait(r.l.stopping)
 	defer func() { turns.end(err) }()
 
@@ -102,7 +102,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 	}
 }
 
-// try wins the lock, and then runs the admission steps, if the call has any (admit.go).
+// try wins the lock, and then runs the admission steps, if the call has any (acquire_admission.go).
 func (r *request) try(ctx context.Context) (*Lease, failure) {
 	var lease *Lease
 	var err error
@@ -120,7 +120,7 @@ func (r *request) try(ctx context.Context) (*Lease, failure) {
 	case r.kind == kindSemaphore:
 		lease, err = r.waitInLine(ctx) // only a line's poll finds a free permit
 	default:
-		lease, err = r.acquireNoWait(ctx) // one attempt, unless the vote is split (contend.go)
+		lease, err = r.acquireNoWait(ctx) // one attempt, unless the vote is split (acquire_refusal.go)
 	}
 	if err != nil {
 		return nil, failure{err: r.explainOverdue(ctx, err)}
@@ -228,7 +228,7 @@ func (le *Lease) Release(ctx context.Context) error {
 		le.endRun(ctx, deadline)
 	}
 
-	// This ends the lease. Unless it is handed over, release.go then calls sendDeletes, and waits for a quorum.
+	// This ends the lease. Unless it is handed over, lease_release.go then calls sendDeletes, and waits for a quorum.
 	return le.hold.release(ctx, deadline)
 }
 

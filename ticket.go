@@ -22,7 +22,7 @@ import (
 // stores the ticket's state (package marker). Each step has a call that undoes it, which is retried on a node that
 // misses it, and any caller may delete the keys of a ticket that the records prove dead.
 //
-// Package redsync passes a lock on by its bare value instead (byvalue.go). The giver's steps are in hold.giveAway.
+// Package redsync passes a lock on by its bare value instead (redsync_support.go). The giver's steps are in hold.giveAway.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].

@@ -8,7 +8,7 @@ import (
 )
 
 // This file measures for how long a call has waited for a holder, from its findings: the attempts and polls that showed
-// either a holder or an outage. limits.go decides what follows from that.
+// either a holder or an outage. acquire_deadlines.go decides what follows from that.
 
 // WithHolderWait limits how long Acquire waits for a holder. Unlike with [WithWait], an outage does not count, so callers
 // that have queued up in a quarantine still have time to wait for each other. The call returns [ErrHeld] once it has found

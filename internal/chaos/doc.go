@@ -38,14 +38,12 @@
 //
 // # Files
 //
-//   - The test: run.go has its course, and config.go and profile.go its settings. Config.testbedSpec says which
-//     servers a run needs.
-//   - Clients: clients.go runs the processes. program.go prepares those of a user's program, and logwatcher.go reads
-//     their work log.
-//   - Faults: kinds.go says which a run can make, schedule.go plans the random ones, and inject.go begins and ends them.
-//   - Scenarios: scenario.go lists them, choice.go picks some, play.go plays one, and table.go all. Their scripts are
-//     in scripts.go, and consist of the steps in steps.go, lease.go, progress.go and release.go.
-//   - The sweep: solo.go finds the places, interrupt.go and failure.go play one, and sweeper.go all.
-//   - Results: result.go has the verdict, cause.go leaves each bug in one row, story.go explains it, and keep.go saves
-//     the evidence.
+// A file's name begins with its family:
+//
+//   - run and config: the course of a test, and its settings. Config.testbedSpec says which servers a run needs.
+//   - clients: the processes, a user's program and its work log.
+//   - faults: which a run can make, the schedule of the random ones, and how they begin and end.
+//   - scenario: scenario.go lists them, and their scripts consist of the steps and rules in the other files.
+//   - sweep: the recording of the places, and the plays at them.
+//   - result: the verdict, each bug's one row, its story, and the evidence that is kept.
 package chaos

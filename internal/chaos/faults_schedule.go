@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file plans the random faults, and inject.go carries them out. All choices come from one seeded generator, so a
+// This file plans the random faults, and faults_inject.go carries them out. All choices come from one seeded generator, so a
 // change in the order of its calls changes the schedule of every seed.
 
 const (

@@ -10,8 +10,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
-// This file tells the story of a violation: the holds and the faults that led to it, in order of time. requests.go adds
-// the clients' requests.
+// This file tells the story of a violation: the holds and the faults that led to it, in order of time.
+// result_requests.go adds the clients' requests.
 
 // Step is a hold or a fault in the story of a violation.
 type Step struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
-// This file lists the scenarios, which docs/chaos-reference.md describes. table.go plays them.
+// This file lists the scenarios, which docs/chaos-reference.md describes. scenario_table.go plays them.
 
 // scenario is one fault, aimed at one hold while another client waits.
 type scenario struct {

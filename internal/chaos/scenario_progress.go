@@ -20,8 +20,8 @@ import (
 // the rule is "never free".
 //
 // How long a waiter has waited is no evidence, since the machine may be busy. The evidence is a request for the lock that
-// led to no hold, a key that is overdue, and a hold once the test has deleted that key. release.go finds the first two after a
-// release.
+// led to no hold, a key that is overdue, and a hold once the test has deleted that key. scenario_release.go finds the
+// first two after a release.
 
 // A key may outlast its holder by a few TTLs, which leaves room for a renewal that adds to what is left, and by a minute, for
 // one that sets a fixed TTL.

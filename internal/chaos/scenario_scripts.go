@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
-// This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go, failure.go).
+// This file has the scripts of the scenarios, apart from those of the sweep (sweep_interrupt.go, sweep_failure.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
 type script func(s *scenarioPlay, ctx context.Context, f fault.Fault) error

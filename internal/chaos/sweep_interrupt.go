@@ -15,7 +15,7 @@ import (
 )
 
 // This file plays one place of the sweep. The swept client runs alone until a trap in its proxies holds back the
-// request or reply of that place. It is paused or killed there, and only then do its rivals start. failure.go has the
+// request or reply of that place. It is paused or killed there, and only then do its rivals start. sweep_failure.go has the
 // plays in which the request fails.
 
 // fate is what becomes of the copy at its place.

@@ -17,7 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
-// This file records the requests of a copy that runs alone. sweeper.go takes the places of the sweep from them.
+// This file records the requests of a copy that runs alone. sweep_rows.go takes the places of the sweep from them.
 
 // sweptClient is the client that runs alone at first, and that the sweep stops.
 const sweptClient = 0

@@ -45,7 +45,7 @@ func (c *aclCmd) Run(a *app) error {
 
 // choosePrefix is [app.choosePrefix] for a command that otherwise needs neither nodes nor their password files.
 func (c *aclCmd) choosePrefix(a *app) error {
-	// Only an empty or odd REDLOCK_PREFIX depends on the seals; see prefix.go.
+	// Only an empty or odd REDLOCK_PREFIX depends on the seals; see connect_prefix.go.
 	if vars := config.Variables(a.env); !vars.HasEmptyPrefix() && vars.OddPrefix() == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// benchCmd measures the lock's latency and throughput on a deployment. meter.go has the measurements.
+// benchCmd measures the lock's latency and throughput on a deployment. cmd_bench_meter.go has the measurements.
 type benchCmd struct {
 	SelfHosted int      `help:"Start N redis-servers on this machine, and measure those." default:"0" placeholder:"N" name:"self-hosted"`
 	For        duration `help:"How long to run each measurement." default:"3s" placeholder:"3s"`

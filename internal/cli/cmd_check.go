@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// checkCmd reports whether each node can vote, and how to fix its problems. With --seal it runs seal.go instead.
+// checkCmd reports whether each node can vote, and how to fix its problems. With --seal it runs cmd_check_seal.go instead.
 type checkCmd struct {
 	Seal bool     `help:"Instead of checking, seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock request. It acquires no lock, and is safe to repeat. Exit code: 0 if all servers are sealed, even if some are in quarantine, otherwise 1."`
 	Wait duration `help:"With --seal: how long to retry while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// demoCmd simulates a sale of limited stock, without and with the lock. shop.go has the sale, and testbed.go the nodes.
+// demoCmd simulates a sale of limited stock, without and with the lock. cmd_demo_shop.go has the sale, and
+// connect_testbed.go the nodes.
 type demoCmd struct {
 	Buyers     int    `help:"The number of buyers." default:"200" placeholder:"200"`
 	Stock      int    `help:"The total number of items." default:"50" placeholder:"50"`

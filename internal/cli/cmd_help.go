@@ -10,7 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// This file lays out the help from kong's model of the command line. man.go uses the same rows.
+// This file lays out the help from kong's model of the command line. cmd_man.go uses the same rows.
 
 // helpWidth is the maximum line length of a help text, in a terminal and in a pipe.
 const helpWidth = 79

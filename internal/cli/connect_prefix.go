@@ -36,7 +36,7 @@ func (a *app) choosePrefix(ctx context.Context, nodes []redlock.Node) error {
 	}
 
 	// The default stays unless "" is the only prefix with a seal. run and elect check again once they hold the lock;
-	// see bothprefixes.go.
+	// see cmd_run_bothprefixes.go.
 	a.eitherPrefixOn = nodes
 	unprefixed := a.prefixUse(ctx, nodes, "")
 	if !unprefixed.Sealed {

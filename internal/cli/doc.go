@@ -3,10 +3,20 @@
 //
 // grammar.go declares the subcommands for the parser kong. Each is a struct of flags, such as runCmd, whose Run method
 // gets the app, the state of the invocation. A flag may also be set by its REDLOCK_ variable; it is "given" only if it
-// is on the command line. failure.go turns errors into exit codes, and terminal.go escapes all output.
+// is on the command line.
 //
 // run and elect start a program of the user's, "the command" or "the child", under a lease. Package supervise stops the
 // command before the lease expires, with the help of a second process, the watchdog.
+//
+// # Files
+//
+// cmd_NAME.go is a subcommand, and cmd_NAME_*.go are its parts; elect also uses those of run. The other families serve
+// several subcommands:
+//
+//   - input reads what the user gives: variables, durations, names and passwords.
+//   - connect chooses the servers and the prefix, and makes the Locker.
+//   - output formats and writes. All of it is escaped in output_terminal.go.
+//   - exit turns errors and signals into exit codes.
 //
 // # Terms
 //

@@ -91,7 +91,7 @@ inline seal() {
 	quarantineLeft = TTL - DRIFT - (has(full_quarantine) -> 0 : 1)
 }
 
-/* A token's rounds (attempt.go, renewal.go). */
+/* A token's rounds (acquire_attempt.go, lease_renewal.go). */
 
 inline dropBatch(c) {
 	t[c].wrote = false; t[c].checked = false; t[c].isRenewal = false; t[c].outdated = false; t[c].inQuarantine = false

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -137,13 +138,13 @@ func (s *source) locks() {
 	}
 }
 
-// driverFiles are the files of the root that may take a leaseDriver's mutex and read its state.
-var driverFiles = []string{"redlock.go", "attempt.go", "split.go", "hold.go", "reentry.go", "leasedriver.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
+// driverFiles matches the files of the root that may take a leaseDriver's mutex and read its state.
+var driverFiles = regexp.MustCompile(`^(redlock|acquire_attempt|acquire_splitvote|lease_\w+)\.go$`)
 
 // checkDriverBorder keeps the code that a leaseDriver's mutex guards in driverFiles, so that whoever changes how a lease ends has
 // to read only those. The compiler keeps no border inside a package.
 func (s *source) checkDriverBorder() {
-	if strings.Contains(s.path, "/") || slices.Contains(driverFiles, s.path) {
+	if strings.Contains(s.path, "/") || driverFiles.MatchString(s.path) {
 		return
 	}
 	for _, d := range s.file.Decls {
@@ -252,13 +253,13 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"unlocks for a moment": {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock(); t.mu.Lock() }\n", "f locks what it does not unlock"},
 		"another unlocks":      {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock() }\n", "f locks what it does not unlock"},
 
-		"a hold reads the state":            {"hold.go", "package p\nfunc (h *hold) f() { _ = h.driver.state }\n", ""},
+		"a hold reads the state":            {"lease_hold.go", "package p\nfunc (h *hold) f() { _ = h.driver.state }\n", ""},
 		"another package has a state":       {"a/a.go", "package p\nfunc (v *v) f() { _ = v.state }\n", ""},
 		"a request reads the state":         {"wait.go", "package p\nfunc (r *request) f() { _ = r.last.state }\n", "r.last.state crosses"},
 		"a Lease reaches its leaseDriver":   {"lease.go", "package p\nfunc (le *Lease) f() { le.hold.driver.f() }\n", "le.hold.driver crosses"},
-		"a Locker takes the mutex":          {"shutdown.go", "package p\nfunc (l *Locker) f(o *leaseDriver) { g(&o.mu) }\n", "o.mu crosses"},
+		"a Locker takes the mutex":          {"locker_shutdown.go", "package p\nfunc (l *Locker) f(o *leaseDriver) { g(&o.mu) }\n", "o.mu crosses"},
 		"a leaseDriver's method in another": {"ticket.go", "package p\nfunc (o *leaseDriver) f() { g(&o.mu) }\n", "o.mu crosses"},
-		"the root assigns a phase":          {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
+		"the root assigns a phase":          {"lease_release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
 
 		"the longest function":  {"a.go", function(80, "\n// Why.\ng()\n"), ""},
 		"too long a function":   {"a_test.go", function(81, "g() // why\n"), "f has 81 lines"},

@@ -19,5 +19,5 @@ func (c Carrier[API]) carriedAPI() API { return c.api }
 // Of returns the nodes of a Locker.
 func Of(locker interface{ carriedSet() *Set }) *Set { return locker.carriedSet() }
 
-// CommandAPIOf returns the methods that a Locker has only for the redlock command. They are in the root's commandapi.go.
+// CommandAPIOf returns the methods that a Locker has only for the redlock command. They are in the root's command_support.go.
 func CommandAPIOf[API any](locker interface{ carriedAPI() API }) API { return locker.carriedAPI() }

@@ -19,8 +19,8 @@
 // that runs out is Left, since its keys stay, and so is a lock of package redsync (byvalue.go).
 //
 // The methods of [State] are step functions: they take a node's answer or the time, update the state, and return the
-// outcome. They use no goroutines, channels, clocks or connections, so the library (leasedriver.go in package redlock) and the
-// exhaustive search can both drive the same code.
+// outcome. They use no goroutines, channels, clocks or connections, so the library (lease_driver.go in package redlock)
+// and the exhaustive search can both drive the same code.
 //
 // The rules of Redlock itself are passed in as [Rules]. In package redlock, quorum.go decides whether a round is won,
 // and clock.go how long the lease is valid. docs/design/safety.md has the argument for mutual exclusion.

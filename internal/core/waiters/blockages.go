@@ -7,7 +7,7 @@ import (
 )
 
 // This file supplies Locker.Blocked, which shows an operator the locks whose holders may be stuck. The waiting callers
-// report here from blocked.go of the root package.
+// report here from wait_blocked.go of the root package.
 
 const (
 	// SampleEvery is how often a caller that is waiting for a holder calls [Blockages.NoteWaiting].

@@ -1,4 +1,4 @@
-// Command service is the README's program, with default settings, for table_test.go:
+// Command service is the README's program, with default settings, for failover_table_test.go:
 //
 //	service URL init          initialises the nodes
 //	service URL free          acquires and releases one free lock after another
