@@ -94,7 +94,7 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 		"another old one": {"5.0.0", "other 1.2", "", "other 1.2 version 5.0.0 is older"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := &backend.Facts{MinReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
+			f := &backend.Facts{GoodReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
 			n := node.NewMachine(node.Config{Name: "node", Deployment: node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)})
 			reply := &backend.Reply{Code: backend.OK, Facts: f, Master: true, Replid: "r"}
 			err := n.HelloError(reply)

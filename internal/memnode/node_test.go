@@ -155,7 +155,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	f.Addr = ""
 	require.Equal(t, &backend.Facts{
 		ClientID: 1, RunID: b.RunID(), Version: "7.0.15", Mode: "standalone", Time: b.fakeClock.now().UnixMicro(),
-		MaxMemory: 1 << 20, Policy: "allkeys-lru", AOF: true, MinReplicas: -1, UptimeSecond: 42,
+		MaxMemory: 1 << 20, Policy: "allkeys-lru", AOF: true, GoodReplicas: -1, UptimeSecond: 42,
 	}, f)
 }
 

@@ -96,9 +96,12 @@ type Facts struct {
 	HadReplicas  bool                     // Hello: a replica, or a backup tool acting as one, has synchronized
 	LostReplica  bool                     // Hello: a replica of this process may have left, even if it is back
 	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
-	MinReplicas  int                      // replicas that now count for min-replicas-to-write; -1 if not set or shown
+	GoodReplicas int                      // replicas that now count for min-replicas-to-write; -1 if that is not set or shown
 	KillRefused  error                    // why CLIENT KILL will not work, if known
 	UptimeSecond int64
 	Clients      int // connections that count against MaxClients
 	MaxClients   int // maxclients; 0 if INFO does not show it
 }
+
+// RequiresReplicas reports whether INFO shows that min-replicas-to-write is set.
+func (f *Facts) RequiresReplicas() bool { return f.GoodReplicas >= 0 }

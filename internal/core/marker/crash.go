@@ -35,7 +35,7 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	c.own = append(c.own, token)
-	answers, err := c.ask(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
+	answers, err := c.callNodes(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
 	c.noteWrite(answers)
 	if err != nil {
 		return 0, err
@@ -66,7 +66,7 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 
 	// The pause also replaces the markers that were written just now, which would look like another crash.
 	if w.Marker != "" {
-		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil {
+		if _, err := c.callNodes(ctx, c.call(token, w), isHolding); err != nil {
 			return 0, err
 		}
 	}
@@ -110,7 +110,7 @@ func IsInterrupted(ctx context.Context) bool { return ctx.Value(interruptedKey{}
 
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
-	answers, err := c.ask(ctx, c.read, isEligible)
+	answers, err := c.callNodes(ctx, c.read, isEligible)
 	marked := nodeset.Count(answers, func(a *node.Answer) bool {
 		r := recordOf(a)
 		if r != nil && strings.HasPrefix(r.Marker, pausePrefix) {
@@ -127,13 +127,13 @@ func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, e
 // Reset ends a pause, or deletes the marker of a crash that would start one, and reports whether it found either.
 // It is an operator's action, and token must hold the lock.
 func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
-	answers, err := c.ask(ctx, c.read, isEligible)
+	answers, err := c.callNodes(ctx, c.read, isEligible)
 	seen := markers(answers)
 	if err != nil || len(seen) == 0 {
 		return false, err
 	}
 
-	if _, err := c.ask(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
+	if _, err := c.callNodes(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
 		return false, err
 	}
 	c.deleteHandled(seen)

@@ -9,8 +9,7 @@ import (
 )
 
 // This file stores the requests of Locker.AskFor and WithAsking. A holder polls for them with IsFor, and decides itself
-// when to release. The method ask is unrelated to such asking: it sends a call to all nodes, and waits until a majority
-// of the answers pass the given test.
+// when to release.
 
 // ReleaseRequest asks the holder of a lock to release it. Its marker contains the holder's token, so it does not affect
 // later holders. Writing it does not require the lock.
@@ -24,7 +23,7 @@ func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
 // IsFor reports whether any node that answered has a request for the holder of token.
 func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 	// One node that has the request is enough, so the lack of a majority is no error.
-	answers, _ := w.ask(ctx, w.read, isEligible)
+	answers, _ := w.callNodes(ctx, w.read, isEligible)
 	return slices.Contains(markers(answers), token)
 }
 
@@ -32,14 +31,14 @@ func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 	c := w.claimCall(token)
 	c.TTL = w.set.MaxTTL
-	_, err := w.ask(ctx, c, hasWritten)
+	_, err := w.callNodes(ctx, c, hasWritten)
 	return err
 }
 
 // Withdraw deletes the request if it is for token. An asking caller needs this when its own new lease has the token
 // that it has asked, as after a hand-over within the process. It would otherwise be asked to release at once.
 func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
-	_, _ = w.ask(ctx, w.claimCall(token), hasWritten) // a marker that remains expires after the max TTL
+	_, _ = w.callNodes(ctx, w.claimCall(token), hasWritten) // a marker that remains expires after the max TTL
 }
 
 // claimCall returns the call that deletes the request for token. With a TTL, the call stores the request instead.

@@ -38,9 +38,9 @@ func (s *site) call(token string, w *RecordWrite) backend.Call {
 	return s.keys.Call(s.read.RoutingKey, token, w)
 }
 
-// ask sends c to all nodes, and waits until counts accepts the answers of a majority. It returns the answers even with
-// an error.
-func (s *site) ask(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) ([]node.Answer, error) {
+// callNodes sends c to all nodes, and waits until counts accepts the answers of a majority. It returns the answers
+// even with an error.
+func (s *site) callNodes(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) ([]node.Answer, error) {
 	answers, err := s.set.AskUntil(ctx, node.Call{Own: &c}, func(answers []node.Answer) bool { return nodeset.Count(answers, counts) >= s.set.Majority })
 	if err == nil {
 		err = s.noMajority(answers, counts)

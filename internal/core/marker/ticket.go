@@ -170,7 +170,7 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	}
 
 	// The error is ignored, since the next caller that a remaining key blocks deletes it.
-	_, _ = t.ask(ctx, t.spendCall(phase), isUsable)
+	_, _ = t.callNodes(ctx, t.spendCall(phase), isUsable)
 	return true
 }
 

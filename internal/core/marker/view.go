@@ -31,10 +31,10 @@ func newView(set *nodeset.Set, name, bucket string) view {
 	return view{site: newSite(set, backend.RunPrefix, backend.HistoryPrefix, name, bucket)}
 }
 
-// exchange sends c as ask does, and merges the answers into v.
+// exchange sends c as callNodes does, and merges the answers into v.
 func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) (err error) {
 	v.readAt = clock.Read(v.set.Clock).Instant
-	v.answers, err = v.ask(ctx, c, counts)
+	v.answers, err = v.callNodes(ctx, c, counts)
 
 	// Even a failed round or a node in quarantine may show a run that the others have lost.
 	var times []int64

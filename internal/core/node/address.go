@@ -39,9 +39,7 @@ func DestinationOf(r *backend.Reply) Destination {
 }
 
 func newDestination(f *backend.Facts, replid, former string) Destination {
-	// MinReplicas is not the value of min-replicas-to-write. It counts the replicas that are in sync, and is negative
-	// without that setting.
-	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.MinReplicas == 0, replid: replid, former: former}
+	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.GoodReplicas == 0, replid: replid, former: former}
 }
 
 // Succeeds reports whether the server was promoted from a copy of old.
@@ -78,8 +76,8 @@ func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
 		return
 	}
 
-	// A server with min-replicas-to-write (MinReplicas >= 0) is meant to have replicas, even if none is connected.
-	hasReplicas := f.Replicas > 0 || f.MinReplicas >= 0
+	// A server with min-replicas-to-write is meant to have replicas, even if none is connected.
+	hasReplicas := f.Replicas > 0 || f.RequiresReplicas()
 	// A replica that is gone counts too, since it may have left by being promoted.
 	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
 	n.address.mayFailOver = hasReplicas || hadReplicas || f.Promoted

@@ -188,10 +188,9 @@ type replication struct {
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.replication.wasReplica = f.Promoted && n.Votes == 0
 
-	// MinReplicas is negative unless min-replicas-to-write is set.
-	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
+	n.replication.scriptsBypass = f.RequiresReplicas() && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
 
-	lacksSetting := f.MinReplicas < 0 && f.Version != "" // without INFO the setting is unknown
+	lacksSetting := !f.RequiresReplicas() && f.Version != "" // without INFO the setting is unknown
 	if n.Kind == Sentinel && lacksSetting && !n.replication.warned {
 		n.replication.warned = true
 		n.reports.add(Event{Replaceable: true})

@@ -159,7 +159,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	persistence := infoText(replies[atPersistence].text)
 	replication := infoText(replies[atReplication].text)
 
-	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
+	f := &backend.Facts{GoodReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
 	f.KillRefused = errors.Join(id.refusal(), client.refusal())
 	if client.kind == '$' {
@@ -285,7 +285,7 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	replication := infoText(replies[1].text)
 	r.Code = backend.OK
 	r.Facts = &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
-	r.Facts.MinReplicas = goodReplicas(replication)
+	r.Facts.GoodReplicas = goodReplicas(replication)
 	for _, replica := range replicas(replication) {
 		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
 	}
@@ -295,7 +295,6 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 }
 
 // goodReplicas returns how many replicas now count for min-replicas-to-write, or -1 if that is not set.
-// Facts.MinReplicas is this count, and not the setting.
 func goodReplicas(replication infoText) int {
 	if replication.text("min_slaves_good_slaves") == "" {
 		return -1

@@ -15,8 +15,7 @@ import (
 )
 
 // This file checks the settings that stop an old master from granting locks after a failover. The main one is
-// min-replicas-to-write. Facts.MinReplicas counts the replicas that are in sync, and is negative if that setting is off
-// or INFO does not show it.
+// min-replicas-to-write.
 
 const twoHolders = "two clients may hold the same lock"
 
@@ -34,9 +33,9 @@ func replicates(f *backend.Facts) bool { return f.Replicas > 0 || f.Promoted }
 // min-replicas-to-write, see also checkSentinels and checkPlacements.
 func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 	switch {
-	case c.IsGroup() && f.MinReplicas == 0: // a Sentinel group or an endpoint
+	case c.IsGroup() && f.GoodReplicas == 0: // a Sentinel group or an endpoint
 		r.add(Problem, noReplica, "bring a replica back")
-	case c.Kind == node.Endpoint && f.MinReplicas < 0:
+	case c.Kind == node.Endpoint && !f.RequiresReplicas():
 		if replicates(f) || f.HadReplicas {
 			r.add(Warning, "it has no min-replicas-to-write: if the address leads to an old master after a failover, as HAProxy does when a stalled master resumes, "+twoHolders,
 				"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10 on the master and its replicas, where the service lets you; if sentinels watch it, list them instead (redis+sentinel://)")
@@ -56,7 +55,7 @@ func checkUndeclared(r *Report, f *backend.Facts) {
 	what += ", but is listed as a plain server: clients follow its address after a failover, yet " + twoHolders +
 		" if one is cut off together with the old master or cannot open a new connection, or if the address moves to an empty server"
 
-	if f.Replicas > 0 && f.MinReplicas < 0 {
+	if f.Replicas > 0 && !f.RequiresReplicas() {
 		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
 		do += "; and " + node.MinReplicasAdvice
 	}
@@ -100,7 +99,7 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 	}
 
 	// min-replicas-max-lag has no effect without min-replicas-to-write.
-	if lag := settings[maxLag]; lag > maxLagSeconds && f.MinReplicas >= 0 {
+	if lag := settings[maxLag]; lag > maxLagSeconds && f.RequiresReplicas() {
 		r.add(Warning, fmt.Sprintf("its %s is %d s: an old master may grant locks for longer than its successor waits, and if a client still uses it, %s", maxLag, lag, twoHolders), "set "+lagAdvice+everywhere)
 	}
 }

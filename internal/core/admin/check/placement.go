@@ -25,8 +25,7 @@ func checkPlacements(s *nodeset.Set, reports []Report, answers []node.Answer) {
 
 		r := answers[first].Reply
 		canFailOver := r != nil && r.Facts != nil && replicates(r.Facts)
-		// MinReplicas is negative if min-replicas-to-write is not set.
-		if p.Masters == 1 && canFailOver && r.Facts.MinReplicas < 0 {
+		if p.Masters == 1 && canFailOver && !r.Facts.RequiresReplicas() {
 			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", node.MinReplicasAdvice)
 		}
 

@@ -36,7 +36,7 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	// Either of two settings stops a single stray sentinel: a quorum above 1, or min-replicas-to-write on its master.
 	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
 	switch {
-	case f.MinReplicas >= 0, f.Version == "": // min-replicas-to-write is set, or is unknown for lack of INFO
+	case f.RequiresReplicas(), f.Version == "": // without INFO the setting is unknown
 	case c.Quorum > 1:
 		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", node.MinReplicasAdvice)
 	default: // an unknown quorum may be 1
