@@ -7,6 +7,7 @@ linters:
     - containedctx      # a Lease has a context by design: the one that ends with it
     - contextcheck      # a release must outlive the context of who asked for the lock
     - cyclop            # gocognit and test/repo bound functions; three such measures say one thing
+    - depguard          # test/repo checks the imports, also those that come through another package
     - dupl              # table tests look alike on purpose
     - embeddedstructfieldcheck # where an embedded mutex stands is the author's choice
     - err113            # messages that say what to do are made where the facts are; the kinds are typed in errors.go
@@ -49,31 +50,6 @@ linters:
     - wsl               # superseded, and blank lines as nlreturn
     - wsl_v5            # as nlreturn
   settings:
-    depguard:
-      rules:
-        # The same promise as test/repo, at the line that breaks it.
-        root:
-          list-mode: strict
-          files:
-            - "${base-path}/*.go"
-            - "!$test"
-          allow:
-            - $gostd
-            - github.com/redis/go-redis/v9
-            - github.com/google/uuid
-            - github.com/hashicorp/go-multierror
-            - golang.org/x/sys
-            - github.com/redlock-go/redlock/internal/core
-        pure:
-          list-mode: lax
-          files:
-            - "${base-path}/quorum.go"
-            - "${base-path}/clock.go"
-          deny:
-            - pkg: github.com/redis/go-redis
-              desc: the round and the clock know no Redis
-            - pkg: net
-              desc: the round and the clock know no network
     errcheck:
       exclude-functions:
         - fmt.Fprint
@@ -124,17 +100,13 @@ linters:
       - path: _test\.go|^internal/testing/(locktest|search)/ # tests, and what only tests import
         linters: [errcheck, gocognit, gosec, musttag, noctx, unparam]
       - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
-        linters: [depguard, gosec, noctx]
+        linters: [gosec, noctx]
       - path: ^examples/(first|fromenv)/ # as the README and Getting started show them
         linters: [gocritic]
       - path: ^internal/core/diag/ # diag.Config says it
         linters: [errname]
       - path: ^internal/chaos/redisproc/
         linters: [noctx] # free ports and readiness on loopback, bounded by a deadline
-      - path: ^(internal|election|fence|redlocktest|cmd|otelredlock)/
-        linters: [depguard] # test/repo has the graph; the rules above are for the root
-      - path: _test\.go
-        linters: [depguard]
 
 formatters:
   enable:

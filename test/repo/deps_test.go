@@ -7,7 +7,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -159,10 +158,6 @@ func TestDependenciesRejectBadInput(t *testing.T) {
 // is enough, so they use nothing else.
 func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
 	for _, dir := range []string{"election", "fence", "promredlock"} {
-		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			t.Logf("no %s yet", dir)
-			continue
-		}
 		root := self + "/" + dir
 		for _, next := range listDeps(t, "linux", root)[root].Imports {
 			if within(next, self+"/internal") {
@@ -254,7 +249,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 }
 
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
-// it, and no other of this module.
+// it, and no other of this module. The operators' code is last, so locking never depends on it.
 var layers = []string{
 	"errtype", "fips", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
 	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
@@ -297,37 +292,6 @@ func TestImportsRunDownRejectsBadInput(t *testing.T) {
 		if !strings.Contains(bad, want) {
 			t.Errorf("no finding says %q in\n%s", want, bad)
 		}
-	}
-}
-
-// adminImports are the imports of operators' code by the rest of internal/core.
-func (g graph) adminImports() (bad []string) {
-	const admin = core + "/admin"
-	for path, p := range g {
-		if !within(path, core) || within(path, admin) {
-			continue
-		}
-		for _, next := range p.Imports {
-			if within(next, admin) {
-				bad = append(bad, path+" → "+next)
-			}
-		}
-	}
-	return bad
-}
-
-func TestCoreImportsNoAdmin(t *testing.T) {
-	for _, bad := range listDeps(t, "linux", self).adminImports() {
-		t.Errorf("%s\nLocking does not depend on operators' code: move what both need to nodeset.", bad)
-	}
-}
-
-func TestCoreImportsNoAdminRejectsBadInput(t *testing.T) {
-	const carry = core + "/admin/change/carry"
-	importer := pkg{Imports: []string{carry}}
-	g := graph{self: importer, core + "/admin/change": importer, core + "/waiters": importer}
-	if got, want := g.adminImports(), []string{core + "/waiters → " + carry}; !slices.Equal(got, want) {
-		t.Errorf("findings: %q, want %q", got, want)
 	}
 }
 

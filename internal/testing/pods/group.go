@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -166,9 +165,4 @@ func (g *Group) Options() *redis.FailoverOptions {
 		options.SentinelAddrs = append(options.SentinelAddrs, net.JoinHostPort(pod.Name, SentinelPort))
 	}
 	return options
-}
-
-// URL returns the group as REDLOCK_NODES lists it.
-func (g *Group) URL() string {
-	return "redis+sentinel://" + strings.Join(g.Options().SentinelAddrs, ",") + "/" + GroupName
 }
