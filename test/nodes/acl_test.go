@@ -50,11 +50,14 @@ func TestPrintedPermissionsSuffice_OnEachVersion(t *testing.T) {
 	held, err := l.Held(t.Context(), "")
 	require.NoError(t, err)
 	require.Len(t, held, 1)
+
+	// A waiter is woken by the release.
 	woken := make(chan error, 1)
 	go func() { woken <- other.Do(context.Background(), "x", func(context.Context) error { return nil }) }()
 	require.Eventually(t, func() bool { return a.Used(t)["zadd"] }, 5*time.Second, 10*time.Millisecond, "it waits")
 	require.NoError(t, lease.Release(t.Context()))
 	require.NoError(t, <-woken)
+
 	many, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithFencing(), redlock.WithLabel("me"))
 	require.NoError(t, err)
 	require.NoError(t, many.Extend(t.Context(), time.Second))
@@ -74,11 +77,14 @@ func TestPrintedPermissionsSuffice_OnEachVersion(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		return a.Admins[0].Exists(t.Context(), locktest.NodesOf(l).Deployment.SealKey).Val() == 1
 	}, 5*time.Second, 10*time.Millisecond, "sealed again")
+
+	// A node hangs for so long that the client gives its connection up.
 	a.Servers[1].Stop()
 	_, _ = l.TryAcquire(t.Context(), "z", redlock.WithoutRenewal())
 	time.AfterFunc(hedge.Overtime+2*time.Second, a.Servers[1].Cont) // after the connection was given up
 	require.Eventually(t, func() bool { return a.Used(t)["client|kill"] }, hedge.Overtime+10*time.Second, 10*time.Millisecond,
 		"the connection of the node that hung is ended")
+
 	for _, r := range l.Check(t.Context()) {
 		for _, f := range r.Findings {
 			require.NotContains(t, f.Do, diag.RightsAdvice, "%+v", f)
@@ -111,12 +117,14 @@ func TestACLOfACluster(t *testing.T) {
 	}
 	a.Allow(t, rules)
 	a.Nodes = redlock.Cluster(&redis.ClusterOptions{Addrs: c.Addrs(), Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3)
+
 	l := a.Locker(t, 5*time.Second)
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
 		_, err := l.Inspect(ctx, "x")
 		return err
 	}, redlock.WithFencing(), redlock.WithLabel("me"), redlock.WithOncePer(time.Hour)))
+
 	_, err = l.TryAcquire(t.Context(), "x", redlock.WithOncePer(time.Hour))
 	require.ErrorIs(t, err, redlock.ErrDone)
 	require.Empty(t, a.Refused(t))
@@ -137,18 +145,23 @@ func TestACLOfSentinels(t *testing.T) {
 	a.Nodes = []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{
 		MasterName: g.Name, SentinelAddrs: g.Addrs(), SentinelUsername: locktest.ACLUser, SentinelPassword: locktest.ACLPassword,
 	})}
+
 	l := a.Locker(t, 5*time.Second)
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+
 	w := locktest.NodesOf(l).Groups[0]
 	require.Eventually(t, func() bool { return w.SubscriptionCount() == 3 }, 5*time.Second, 10*time.Millisecond)
 	require.Empty(t, a.Refused(t))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE")
 	require.Empty(t, a.Refused(t), "Check needs no other right")
+
+	// Check names each right that the sentinels' user lacks.
 	for _, lacks := range []string{" +subscribe", " &+switch-master"} {
 		a.Allow(t, strings.Replace(acl.Sentinel, lacks, "", 1))
 		require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE is refused by a sentinel", lacks)
 	}
+
 	a.Allow(t, strings.Replace(acl.Sentinel, " +sentinel|master", "", 1))
 	r := a.Locker(t, 5*time.Second).Check(t.Context())[0]
 	require.Contains(t, found(r, redlock.Problem), "'sentinel|master' command -> give the sentinel's user the rights that redlock acl --sentinel prints")
@@ -159,7 +172,9 @@ func TestACLRefusesAnythingMore(t *testing.T) {
 	a := locktest.StartACL(t, 1)
 	user := redis.NewClient(&redis.Options{Addr: a.Servers[0].Addr(), Username: locktest.ACLUser, Password: locktest.ACLPassword, Protocol: 2, DisableIdentity: true})
 	defer user.Close()
+
 	require.NoError(t, user.Set(t.Context(), "lock:x", "t", time.Second).Err())
+
 	for _, cmd := range []string{
 		"set other v", "get other", "set lock v", "set redlock:l:other v", "get redlock:seal:other:", "del redlock:seal:lock:x", "mget redlock:seal:lock: other",
 		"flushall", "flushdb", "keys *", "config get maxmemory", "config set maxmemory 1", "debug object lock:x", "shutdown nosave", "acl whoami", "acl list",
@@ -179,6 +194,7 @@ func TestACLRefusesAnythingMore(t *testing.T) {
 	} {
 		require.Error(t, user.Eval(t.Context(), script, nil).Err(), script)
 	}
+
 	require.Equal(t, "t", a.Admins[0].Get(t.Context(), "lock:x").Val())
 }
 
@@ -190,6 +206,7 @@ func TestAMissingPermissionIsNamed_OnEachVersion(t *testing.T) {
 	a := locktest.StartACL(t, 1)
 	l := a.Locker(t, 5*time.Second)
 	require.NoError(t, l.Init(t.Context()))
+
 	for word := range strings.FieldsSeq(a.Rules) {
 		name, ok := strings.CutPrefix(word, "+")
 		if !ok || name == "ping" || name == "client|setname" || name == "script|load" || name == "delex" { // only the server's log misses these
@@ -205,6 +222,7 @@ func TestAMissingPermissionIsNamed_OnEachVersion(t *testing.T) {
 		}
 		require.NotContains(t, fmt.Sprint(r), locktest.ACLPassword)
 	}
+
 	a.Allow(t, strings.Replace(a.Rules, "~redlock:?:lock:*", "~redlock:l:lock:*", 1))
 	r := a.Locker(t, 5*time.Second).Check(t.Context())[0]
 	require.False(t, r.OK)
@@ -342,19 +360,23 @@ func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
 		require.NotContains(t, err.Error(), "wrong@", url)
 		require.Less(t, time.Since(start), 5*time.Second, url)
 	}
+
 	silent := over("rediss://" + s.Addr() + "?ca_file=" + a.file("ca") + own)
 	var err error
 	require.Eventually(t, func() bool { // the first round ends with the node timeout, as the handshake does
 		_, err = silent.TryAcquire(t.Context(), "x")
 		return errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "speaks no TLS on its port")
 	}, 20*time.Second, 10*time.Millisecond)
+
 	_, err = over("redis://"+s.tls).TryAcquire(t.Context(), "x")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum, "plain words to a TLS port: it hangs up")
 	require.ErrorContains(t, err, "rediss://HOST")
+
 	_, err = over("unix://"+s.socket+".gone").TryAcquire(t.Context(), "x")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorContains(t, err, "no such file")
 	require.ErrorContains(t, err, "start the server, or give the path that its setting unixsocket names")
+
 	stale := filepath.Join(t.TempDir(), "s")
 	require.NoError(t, os.WriteFile(stale, nil, 0o600))
 	_, err = over("unix://"+stale).TryAcquire(t.Context(), "x")

@@ -41,6 +41,7 @@ func TestProbeCost(t *testing.T) {
 	require.NoError(t, err)
 	ecdsaKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
+
 	for _, c := range []probedServer{
 		{"TCP", nil, false}, {"ECDSA", ecdsaKey, false}, {"ECDSA resumed", ecdsaKey, true}, {"RSA", rsaKey, false}, {"RSA resumed", rsaKey, true},
 	} {
@@ -83,11 +84,13 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 	for _, r := range redistest.Start(t, replicas, redisproc.Options{}) {
 		locktest.MakeReplica(t, redistest.Admin(t, r), server)
 	}
+
 	var granted, failed, resumed atomic.Int64
 	var callers sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	defer callers.Wait()
 	defer stop()
+
 	for i := range *probingLockers {
 		opt := &redis.Options{Addr: addr, TLSConfig: secure.Clone()}
 		if c.resume {
@@ -114,6 +117,7 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 			}
 		})
 	}
+
 	read := func() map[string]float64 {
 		info, err := admin.Info(ctx).Result()
 		require.NoError(t, err)
@@ -124,10 +128,12 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		}
 		return now
 	}
+
 	time.Sleep(ramp + 2*time.Second)
 	before := read()
 	time.Sleep(window)
 	after := read()
+
 	rate := func(field string) float64 {
 		return 1e6 * (after[field] - before[field]) / (after["server_time_usec"] - before["server_time_usec"])
 	}

@@ -211,7 +211,7 @@ func TestClusterOfOneShard_IsKeptWhileItsReplicaRestarts(t *testing.T) {
 		ours.Mems[0].Kill()
 		ours.Mems[1].Kill()
 		for range 10 {
-			require.Error(t, h.tryOnce(t))
+			require.ErrorIs(t, h.tryOnce(t), redlock.ErrNoQuorum)
 			time.Sleep(time.Second)
 		}
 		require.Empty(t, other.Mems[0].Keys())

@@ -31,12 +31,14 @@ func requireUndisturbed(t *testing.T, l *redlock.Locker, limit time.Duration) {
 		require.LessOrEqual(t, time.Since(began), limit)
 		return lease
 	}
+
 	held := take("held")
 	for range 200 {
 		time.Sleep(300 * time.Millisecond)
 		require.NoError(t, take("free").Release(t.Context()))
 	}
 	require.NoError(t, held.Release(t.Context()))
+
 	time.Sleep(time.Hour)
 	require.NoError(t, take("free").Release(t.Context()))
 }
@@ -59,6 +61,7 @@ func TestUndeclaredAddressLosesNoVoteWithoutAMove(t *testing.T) {
 				p := locktest.NewUndeclared(t).Replicate()
 				locktest.TimeToAcquire(t, p.A, "warm")
 				synctest.Wait()
+
 				fault(p)
 				requireUndisturbed(t, p.A, time.Second+time.Millisecond)
 			})
@@ -70,8 +73,10 @@ func TestServerWithoutReplicasIsProbedOffTheCallersPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewUndeclared(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
+
 		p.One.Delay(100 * time.Millisecond)
 		requireUndisturbed(t, p.A, 0)
+
 		time.Sleep(time.Second)
 		require.LessOrEqual(t, p.One.Dials(), 4+int(time.Minute/nodeset.ListsEvery))
 		_, open := p.Old.Connections()
@@ -85,9 +90,11 @@ func TestMoveToAnEmptyServerEndsTheOldOnesVotes(t *testing.T) {
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
+
 		p.One.Lead(p.Heir)
 		time.Sleep(nodeset.ListsEvery + locktest.NodesOf(p.A).MaxTTL)
 		require.ErrorIs(t, held.Err(), redlock.ErrLost)
+
 		before := p.Old.Commands()
 		locktest.TimeToAcquire(t, p.A, "x")
 		require.Equal(t, before, p.Old.Commands())
@@ -102,6 +109,7 @@ func TestSlowProbeStillSeesAMove(t *testing.T) {
 		require.NoError(t, err)
 		p.One.Delay(5 * time.Second)
 		time.Sleep(time.Minute)
+
 		p.FailOver()
 		locktest.TimeToAcquire(t, p.B, "x")
 		require.ErrorIs(t, held.Err(), redlock.ErrLost)
@@ -114,6 +122,7 @@ func TestUndeclaredAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
+
 		for range 3 {
 			p.FailOver()
 			p.Old.Follow(p.Heir, "old:6379")
@@ -132,10 +141,12 @@ func TestServerVotesAQuarantineAfterTheAddressHasLedBack(t *testing.T) {
 		p.FailOver()
 		quarantine := locktest.TimeToAcquire(t, p.A, "x")
 		time.Sleep(time.Minute)
+
 		p.One.Lead(p.Old)
 		_, err := p.A.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.ErrorContains(t, err, "has led to another master")
+
 		require.InDelta(t, quarantine.Seconds(), locktest.TimeToAcquire(t, p.A, "x").Seconds(), 1)
 		requireUndisturbed(t, p.A, 0)
 	})
@@ -148,6 +159,7 @@ func TestMisdirectedProbeStopsNoOtherClient(t *testing.T) {
 		_, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
+
 		p.One.Lead(p.Old)
 		requireUndisturbed(t, p.B, 0)
 	})
@@ -159,12 +171,15 @@ func TestHangingProbeLeavesACallItsTTL(t *testing.T) {
 		held, err := p.A.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		synctest.Wait()
+
 		p.One.Delay(time.Hour)
 		time.Sleep(time.Until(held.Until()) - 600*time.Millisecond)
 		require.NoError(t, held.Extend(t.Context(), 10*time.Second))
+
 		time.Sleep(time.Minute)
 		_, err = p.A.TryAcquire(t.Context(), "y", redlock.WithTTL(200*time.Millisecond), redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		for range 60 {
 			time.Sleep(time.Second)
 			require.Zero(t, locktest.TimeToAcquire(t, p.A, "z"), "a busy client does not wait")

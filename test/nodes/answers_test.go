@@ -19,7 +19,7 @@ func (d farDeployment) loseNextReplies() {
 	time.AfterFunc(10*time.Millisecond, func() { d.each((*memnode.Node).Reset) })
 }
 
-func TestALostReplyIsNoLostLease(t *testing.T) {
+func TestRelease_SucceedsAfterALostReply(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		require.NoError(t, d.locker(t).Do(t.Context(), "x", func(context.Context) error {
 			time.Sleep(100 * time.Millisecond)
@@ -30,7 +30,7 @@ func TestALostReplyIsNoLostLease(t *testing.T) {
 }
 
 // With several votes, one is on a server that is down throughout.
-func TestAReleaseEndsWithAStall(t *testing.T) {
+func TestRelease_ReturnsWhenAStallEnds(t *testing.T) {
 	const stall = 3 * time.Second
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		lease, err := d.locker(t).Acquire(t.Context(), "x", redlock.WithQuorumWait(time.Minute))
@@ -49,7 +49,7 @@ func TestAReleaseEndsWithAStall(t *testing.T) {
 	})
 }
 
-func TestADeletedKeyIsALostLeaseAlsoAfterAStall(t *testing.T) {
+func TestRelease_ReportsADeletedKeyAlsoAfterAStall(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		lease, err := d.locker(t).Acquire(t.Context(), "x", redlock.WithQuorumWait(time.Minute))
 		require.NoError(t, err)
@@ -73,7 +73,7 @@ func deleteKeysWith(m *memnode.Node, value string) {
 	}
 }
 
-func TestASilentNodeHasNotSaidNo(t *testing.T) {
+func TestInspect_IsUnknownWhileADecidingNodeIsDown(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		l := d.locker(t)
 		lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())

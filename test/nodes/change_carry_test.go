@@ -193,6 +193,7 @@ func takesRecordsAlong(t *testing.T, c lists, skew time.Duration) {
 	time.Sleep(time.Until(began.Add(time.Hour - time.Second)))
 	require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrDone)
 	require.ErrorIs(t, tryOnce(t, now, "paused", hoursPause), redlock.ErrHeld)
+
 	time.Sleep(5 * time.Second)
 	require.NoError(t, tryOnce(t, now, "job", hourly))
 	require.NoError(t, tryOnce(t, now, "paused", hoursPause))
@@ -215,6 +216,7 @@ func TestAChangeKeepsTheBucketOfALock(t *testing.T) {
 					require.NoError(t, tryOnce(t, was, fmt.Sprint("job", i), hourly, redlock.WithBucket(fmt.Sprint("account", i))))
 				}
 				beginPause(t, was, "x", hoursPause, redlock.WithBucket("account"))
+
 				now := c.changed(t)
 				for i := range 30 {
 					require.ErrorIs(t, tryOnce(t, now, fmt.Sprint("job", i), hourly, redlock.WithBucket(fmt.Sprint("account", i))), redlock.ErrDone)
@@ -233,11 +235,13 @@ func TestAMoveBackRevivesNothingThatWasReset(t *testing.T) {
 			require.NoError(t, tryOnce(t, was, name, hourly))
 		}
 		beginPause(t, was, "paused", hoursPause)
+
 		now := c.changed(t)
 		for _, name := range []string{"reset", "paused"} {
 			ended, err := now.Reset(t.Context(), name)
 			require.NoError(t, err)
-			require.True(t, ended.Period || ended.CrashPause)
+			require.Equal(t, name == "reset", ended.Period, name)
+			require.Equal(t, name == "paused", ended.CrashPause, name)
 		}
 		require.NoError(t, tryOnce(t, now, "replaced", redlock.WithOncePer(time.Second)))
 
@@ -252,19 +256,22 @@ func TestAMoveBackRevivesNothingThatWasReset(t *testing.T) {
 }
 
 // One node is believed, as on the old list, and the marker of most nodes wins over an older one.
-func TestAMoveTakesWhatOneNodeRemembers(t *testing.T) {
+func TestReconfigure_CopiesRecordsThatOnlyOneNodeHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, mems := otherServers()
 		was := c.start(t)
 		require.NoError(t, tryOnce(t, was, "job", hourly))
 		beginPause(t, was, "x", hoursPause)
 		beginPause(t, was, "y", hoursPause)
+
+		// Only the third node remembers the run and the pause of "x". The first has an older marker for "y".
 		for _, m := range mems[:2] {
 			for _, key := range []string{"redlock:r:lock:job", "redlock:j:lock:job", "redlock:h:lock:x"} {
 				m.Delete(key)
 			}
 		}
 		mems[0].Put("redlock:h:lock:y", "a holder whose crash began that pause", 24*time.Hour)
+
 		now := c.changed(t)
 		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrDone)
 		for _, name := range []string{"x", "y"} {
@@ -276,7 +283,7 @@ func TestAMoveTakesWhatOneNodeRemembers(t *testing.T) {
 }
 
 // A holder that releases in time begins no pause, and its run has its outcome. One whose lease the move ends has lost it.
-func TestAMoveWaitsForMarkedHolders(t *testing.T) {
+func TestReconfigure_WaitsForHoldersWithACrashMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := otherServers()
 		was := c.start(t)
@@ -287,6 +294,7 @@ func TestAMoveWaitsForMarkedHolders(t *testing.T) {
 			})
 		}
 		time.Sleep(100 * time.Millisecond)
+
 		now := c.changed(t)
 		wg.Wait()
 		require.NoError(t, tryOnce(t, now, "quick", hoursPause))
@@ -300,6 +308,7 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		c, mems := otherServers()
 		was := c.start(t)
 		require.NoError(t, tryOnce(t, was, "job", hourly))
+
 		mems[4].Refuse(backend.Eval, errors.New("OOM command not allowed"))
 		silent := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			if i == 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Name() == "record" }) {
@@ -308,11 +317,13 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 			return next(calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
 		require.ErrorContains(t, silent.Reconfigure(t.Context(), c.from), "OOM", "a silent node does not hide a refusal")
+
 		now, err := c.change(t)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, `record: at the key "redlock:r:lock:job": OOM`)
 		time.Sleep(time.Minute)
 		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrConfig, "the new list is not open")
+
 		mems[4].Refuse(backend.Eval, nil)
 		require.ErrorIs(t, tryOnce(t, c.changed(t), "job", hourly), redlock.ErrDone)
 	})
@@ -331,6 +342,7 @@ func TestACopyAsksASilentNodeAgain(t *testing.T) {
 			}
 			return next(calls, replies)
 		}, redlock.WithNodeTimeout(3*time.Second), redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute), redlock.WithListVersion(1))
+
 		require.NoError(t, now.Reconfigure(t.Context(), c.from))
 		require.Greater(t, asked[0].Load(), int32(1))
 		require.NoError(t, now.Do(t.Context(), "the quarantine is over", nothingToDo))
@@ -339,7 +351,7 @@ func TestACopyAsksASilentNodeAgain(t *testing.T) {
 }
 
 // A refused client raises a counter between the read and the write of its copy.
-func TestACopyIsWrittenAgainOverWhatHasChanged(t *testing.T) {
+func TestReconfigure_CopiesACounterAgainIfItHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, mems := otherServers()
 		for _, m := range c.added {
@@ -353,6 +365,7 @@ func TestACopyIsWrittenAgainOverWhatHasChanged(t *testing.T) {
 			}
 			return next(calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
+
 		require.NoError(t, now.Reconfigure(t.Context(), c.from))
 		require.Greater(t, locktest.GrantedFence(t, now, redlock.WithFencing()), before)
 	})
@@ -378,6 +391,7 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 				_, token := ticketFor(t, was, "broken", 2*time.Hour)
 				ticketFor(t, was, "a:b", time.Minute)
 				ticketFor(t, was, "short", time.Second)
+
 				_, err := c.change(t)
 				require.ErrorIs(t, err, redlock.ErrConfig)
 				require.ErrorContains(t, err, `tickets for 4 locks ("a:b", "broken", "redeemed" and 1 more): are valid, the last until 2000-01-02T00:00:`)
@@ -386,10 +400,13 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 				require.NoError(t, err, "nothing was closed")
 				require.NoError(t, lease.Release(t.Context()))
 				require.NoError(t, was.Break(t.Context(), "broken", token))
+
+				// Of the other two tickets, the longer one has half a second left.
 				time.Sleep(59500 * time.Millisecond)
 				_, err = c.change(t)
 				require.ErrorContains(t, err, `a ticket for the lock "a:b": is valid until`)
 				require.ErrorContains(t, err, "(1s from now)")
+
 				time.Sleep(time.Second)
 				c.changed(t)
 			})
@@ -397,7 +414,7 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 	}
 }
 
-func TestWhichKeysAreTickets(t *testing.T) {
+func TestReconfigure_TellsValidTicketsFromOtherKeys(t *testing.T) {
 	const token = "01900000-0000-7000-8000-000000000000"
 	put := func(key, value string, ttl time.Duration, nodes int) func(*testing.T, *redlock.Locker, []*memnode.Node) {
 		return func(_ *testing.T, _ *redlock.Locker, mems []*memnode.Node) {
@@ -406,6 +423,8 @@ func TestWhichKeysAreTickets(t *testing.T) {
 			}
 		}
 	}
+
+	// In each case, leave prepares the old nodes, and stands says whether a ticket must then refuse the move.
 	for name, c := range map[string]struct {
 		leave  func(t *testing.T, was *redlock.Locker, mems []*memnode.Node)
 		stands bool
@@ -448,6 +467,7 @@ func TestWhichKeysAreTickets(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				move, mems := otherServers()
 				c.leave(t, move.start(t), mems)
+
 				if _, err := move.change(t); c.stands {
 					require.ErrorContains(t, err, `a ticket for the lock "x"`)
 					require.NotContains(t, err.Error(), token)
@@ -493,8 +513,10 @@ func TestATicketThatComesAfterTheCheckRefusesTheCopy(t *testing.T) {
 				once.Do(func() { ticket, _ = ticketFor(t, was, "x", time.Hour) })
 			}})
 		}
+
 		_, err := c.change(t)
 		require.ErrorContains(t, err, `a ticket for the lock "x"`)
+
 		require.NoError(t, was.UndoReconfigure(t.Context(), c.to))
 		time.Sleep(time.Minute)
 		_, err = was.Redeem(t.Context(), ticket)
@@ -531,6 +553,7 @@ func TestACounterAheadOfTheNewClocksStaysUsable(t *testing.T) {
 		last := locktest.GrantedFence(t, c.start(t), redlock.WithFencing())
 		time.Sleep(time.Minute)
 		c.changed(t)
+
 		for _, names := range [][]string{{"x"}, {"x", "y"}} {
 			for i, m := range c.added {
 				m.Put("redlock:f:lock:x", strconv.FormatInt(counterAt(m)+int64(100*i), 10), time.Hour)
@@ -542,11 +565,16 @@ func TestACounterAheadOfTheNewClocksStaysUsable(t *testing.T) {
 			last = lease.Fence()
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
+		// A new node loses its counter.
 		c.added[0].Forget()
 		require.Greater(t, locktest.GrantedFence(t, c.client(t), redlock.WithFencing()), last, "a minority may lose it")
+
+		// Another one dies. The node that forgot cannot take its place until its clock has caught up.
 		time.Sleep(time.Minute)
 		c.added[1].Kill()
 		require.ErrorContains(t, tryOnce(t, c.client(t), "x", redlock.WithFencing()), "when its clock has caught up")
+
 		time.Sleep(30 * time.Minute)
 		require.Greater(t, locktest.GrantedFence(t, c.client(t), redlock.WithFencing()), last)
 	})
@@ -558,7 +586,7 @@ func counterAt(m *memnode.Node) int64 {
 	return n
 }
 
-func TestWhichCounterIsCopied(t *testing.T) {
+func TestReconfigure_CopiesTheHighestPlausibleFencingCounter(t *testing.T) {
 	const minute, year = time.Minute, 365 * 24 * time.Hour
 	for name, c := range map[string]struct {
 		ahead [6]time.Duration // of the clocks, on the old and the new nodes; 0 for no counter
@@ -580,6 +608,7 @@ func TestWhichCounterIsCopied(t *testing.T) {
 						mems[i].Put("redlock:f:lock:x", strconv.FormatInt(began.Add(d).UnixMicro(), 10), time.Minute)
 					}
 				}
+
 				move.changed(t)
 				time.Sleep(c.want)
 				for _, m := range mems[4:] {
@@ -598,6 +627,7 @@ func TestAMoveIsRefusedWhereFencingTokensCouldFall(t *testing.T) {
 		}
 		was := c.start(t)
 		before := locktest.GrantedFence(t, was, redlock.WithFencing())
+
 		_, err := c.change(t)
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "clocks of the old nodes: are 40m0s ahead")
@@ -610,12 +640,13 @@ func TestAMoveIsRefusedWhereFencingTokensCouldFall(t *testing.T) {
 		require.ErrorContains(t, err, `fencing token of the lock "x": is 40m0s ahead`)
 		require.ErrorContains(t, err, "repeat in 10m1s")
 		require.NoError(t, tryOnce(t, was, "y"), "nothing was closed")
+
 		time.Sleep(10*time.Minute + time.Second)
 		require.Greater(t, locktest.GrantedFence(t, c.changed(t), redlock.WithFencing()), before)
 	})
 }
 
-func TestCountSaysWhatOutlivesALease(t *testing.T) {
+func TestCarryCount_CountsJobsPausesTicketsAndCounters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := otherServers()
 		was := c.start(t)
@@ -627,6 +658,7 @@ func TestCountSaysWhatOutlivesALease(t *testing.T) {
 			_, err := was.Acquire(t.Context(), side+"held", hoursPause)
 			require.NoError(t, err)
 		}
+
 		stock, err := carry.Count(t.Context(), locktest.NodesOf(was), func(name string) bool { return strings.HasPrefix(name, "in:") })
 		require.NoError(t, err)
 		require.Equal(t, carry.Counts{Jobs: 1, Pauses: 1, Tickets: 1, Counters: 2}, stock)
@@ -646,6 +678,7 @@ func TestAChangeFetchesNoLargeValue(t *testing.T) {
 	require.NoError(t, a.Admins[0].Eval(t.Context(), fill, nil, keys, size).Err())
 	_, token := ticketFor(t, was, "x", time.Hour)
 	require.NoError(t, a.Admins[0].Del(t.Context(), backend.TicketRecordKey("cache:x", token)).Err())
+
 	require.ErrorContains(t, locktest.OverList(t, nodes, 0, append(opts, redlock.WithMaxTTL(time.Minute))...).Reseal(t.Context()), `a ticket for the lock "x"`)
 	sent, err := strconv.Atoi(a.Admins[0].InfoMap(t.Context(), "stats").Item("Stats", "total_net_output_bytes"))
 	require.NoError(t, err)
@@ -666,6 +699,7 @@ func TestAMoveOfRealServersUnderTheACL(t *testing.T) {
 	const fill = `for i = 1, ARGV[1] do redis.call('SET', 'redlock:f:lock:' .. i, ARGV[2], 'EX', 3600) end
 		redis.call('SET', 'redlock:f:lock:x', ARGV[2], 'EX', 60); redis.call('HSET', 'lock:theirs', 'a', 'b'); return 0`
 	require.NoError(t, a.Admins[0].Eval(t.Context(), fill, nil, counters, ahead).Err())
+
 	_, token := ticketFor(t, was, "ticket", time.Hour)
 	_, err := c.change(t)
 	require.ErrorContains(t, err, `a ticket for the lock "ticket"`)
@@ -682,17 +716,19 @@ func TestAMoveOfRealServersUnderTheACL(t *testing.T) {
 }
 
 // The buckets of the earlier number of votes keep their keys.
-func TestTheVotesOfBeforeReviveNoPause(t *testing.T) {
+func TestReseal_ToEarlierVotesRevivesNoCrashPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := otherVotes(1, 3)
 		was := c.start(t)
 		beginPause(t, was, "x", hoursPause)
 		require.NoError(t, was.Close())
+
 		now := c.changed(t)
 		ended, err := now.Reset(t.Context(), "x")
 		require.NoError(t, err)
 		require.True(t, ended.CrashPause)
 		require.NoError(t, now.Close())
+
 		c.from, c.to = c.to, c.from
 		require.NoError(t, tryOnce(t, c.changed(t), "x", hoursPause))
 	})
@@ -711,7 +747,7 @@ func TestAMoveRevivesNoPeriodThatIsOver(t *testing.T) {
 }
 
 // Most of the new list was open when the first run failed, so a pause that only it has may be new.
-func TestARepeatKeepsThePausesOfTheNewList(t *testing.T) {
+func TestReconfigure_KeepsThePausesOfTheNewListWhenRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, mems := plainLists([]int{0, 1, 2}, []int{3, 4, 5})
 		abandon(t, c.start(t), "x", hoursPause)
@@ -722,17 +758,20 @@ func TestARepeatKeepsThePausesOfTheNewList(t *testing.T) {
 			}
 			return next(calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
-		require.Error(t, first.Reconfigure(t.Context(), c.from))
+
+		require.ErrorContains(t, first.Reconfigure(t.Context(), c.from), "must be repeated")
 		require.NoError(t, first.Close())
+
 		for _, m := range mems[3:5] {
 			m.Put("redlock:h:lock:x", "pause after that crash", time.Hour)
 			m.Put("redlock:h:lock:y", "pause after a new crash", time.Hour)
 		}
+
 		now := c.changed(t)
 		for _, name := range []string{"x", "y"} {
 			status, err := now.Job(t.Context(), name)
 			require.NoError(t, err)
-			require.Positive(t, status.PauseLeft, name)
+			require.InDelta(t, time.Hour, status.PauseLeft, float64(time.Minute), name)
 		}
 	})
 }
@@ -746,11 +785,13 @@ func TestAMoveLeavesThePausesOfALongerPrefixAlone(t *testing.T) {
 		was := locktest.OverList(t, c.from, 0, longer, locktest.NoLog)
 		require.NoError(t, was.Init(t.Context()))
 		beginPause(t, was, "old", hoursPause)
+
 		now := locktest.OverList(t, c.to, 1, longer, locktest.NoLog)
 		require.NoError(t, now.Reconfigure(t.Context(), c.from))
 		_, err := now.Reset(t.Context(), "old")
 		require.NoError(t, err)
 		beginPause(t, now, "new", hoursPause)
+
 		c.changed(t)
 		require.ErrorIs(t, tryOnce(t, now, "new", hoursPause), redlock.ErrHeld)
 		require.NoError(t, tryOnce(t, now, "old", hoursPause))
@@ -764,6 +805,7 @@ func TestAMoveToAClusterUsesTheLockersBucket(t *testing.T) {
 		was := locktest.OverList(t, from, 0, bucket, locktest.NoLog)
 		require.NoError(t, was.Init(t.Context()))
 		beginPause(t, was, "x", hoursPause)
+
 		now := locktest.OverList(t, locktest.NewFakeCluster(3, 3).Votes(3), 1, bucket, locktest.NoLog)
 		require.NoError(t, now.Reconfigure(t.Context(), from))
 		time.Sleep(time.Minute)

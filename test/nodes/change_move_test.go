@@ -13,7 +13,7 @@ import (
 )
 
 // This file plays "Moving to a copy" and "Keeping the host name" of docs/operations.md on real servers, while clients of
-// the old and the new deployment contend. move_stage_test.go has the deployments, the load and the judge.
+// the old and the new deployment contend. change_move_stage_test.go has the deployments, the load and the judge.
 
 var moveRows = []struct {
 	name      string

@@ -57,7 +57,7 @@ func editSeal(t *testing.T, m *memnode.Node, edit func(*seal.Spec)) {
 	m.Put(key, s.Text(s.At, s.Replid), 0)
 }
 
-func TestNothingAnswersForAListThatIsNotInForce(t *testing.T) {
+func TestListNotInForce_FailsCallsWithErrConfig(t *testing.T) {
 	for what, edit := range map[string]func(*seal.Spec){
 		"retired":      func(s *seal.Spec) { s.Mode = seal.Retired },
 		"moving":       func(s *seal.Spec) { s.Mode = seal.Moving },
@@ -78,6 +78,7 @@ func TestNothingAnswersForAListThatIsNotInForce(t *testing.T) {
 						}
 						mems[2].Delay(locktest.NodeTimeoutOf(connected) / 3)
 						keys := mems[0].Keys()
+
 						for _, l := range []*redlock.Locker{connected, locktest.OverList(t, locktest.NodesAt(mems, 0, 1, 2), 1, locktest.NoLog)} {
 							err := answering(t.Context(), ticket)[method](l)
 							require.ErrorIs(t, err, redlock.ErrConfig)
@@ -104,7 +105,7 @@ func TestARetiredListShowsNoRun(t *testing.T) {
 }
 
 // These seals leave the quorum as it is, so an operator may look, and break a lock.
-func TestOtherSealsKeepNobodyFromLooking(t *testing.T) {
+func TestInspectAndBreak_WorkWhileTheQuorumIsUnchanged(t *testing.T) {
 	for what, change := range map[string]func(*testing.T, []*memnode.Node){
 		"no seals": func(_ *testing.T, mems []*memnode.Node) {
 			for _, m := range mems {
@@ -129,6 +130,7 @@ func TestOtherSealsKeepNobodyFromLooking(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				// A ticket keeps the lock held after its Locker is closed.
 				mems, giver, _ := usedList(t)
 				lease, err := giver.Acquire(t.Context(), "x")
 				require.NoError(t, err)
@@ -136,6 +138,7 @@ func TestOtherSealsKeepNobodyFromLooking(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, giver.Close())
 				change(t, mems)
+
 				l := locktest.OverList(t, locktest.NodesAt(mems, 0, 1, 2), 1, locktest.NoLog)
 				s, err := l.Inspect(t.Context(), "x")
 				require.NoError(t, err)
@@ -150,12 +153,13 @@ func TestOtherSealsKeepNobodyFromLooking(t *testing.T) {
 }
 
 // Nodes that do not show their seals may be retired.
-func TestUnreadSealsProveNothing(t *testing.T) {
+func TestUnreadableSeals_LeaveTheStateOfALockUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems, l, _ := usedList(t)
 		for _, m := range mems[1:] {
 			m.Refuse(backend.Check, errors.New("BUSY"))
 		}
+
 		s, err := l.Inspect(t.Context(), "x")
 		require.NoError(t, err)
 		require.False(t, s.Known)
@@ -165,16 +169,18 @@ func TestUnreadSealsProveNothing(t *testing.T) {
 	})
 }
 
-func TestNothingAnswersForARetiredCluster(t *testing.T) {
+func TestRetiredCluster_FailsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
 		require.NoError(t, l.Init(t.Context()))
 		calls := answering(t.Context(), "")
 		delete(calls, "Redeem")
+
 		for method, call := range calls {
 			require.NoError(t, call(l), method)
 		}
+
 		require.NoError(t, locktest.OverFake(t, f.Votes(3), locktest.NoLog).Retire(t.Context()))
 		for method, call := range calls {
 			require.ErrorContains(t, call(l), "was retired", method)

@@ -187,6 +187,8 @@ func (d *operated) run(c shellLine, cutAt int, delay time.Duration) (err error) 
 	ctx, kill := context.WithCancel(d.t.Context())
 	defer kill()
 	var writes atomic.Int64
+
+	// Each write of the command passes through before, which kills the process or delays the write.
 	before := func() error {
 		if writes.Add(1) == int64(cutAt) {
 			kill()
@@ -199,6 +201,7 @@ func (d *operated) run(c shellLine, cutAt int, delay time.Duration) (err error) 
 		}
 		return nil
 	}
+
 	nodesOf := func(s setting) []redlock.Node {
 		nodes := locktest.ListOf(d.mems, s.servers())
 		for i := range nodes {
@@ -206,6 +209,7 @@ func (d *operated) run(c shellLine, cutAt int, delay time.Duration) (err error) 
 		}
 		return nodes
 	}
+
 	l := d.newLocker(c.to, nodesOf(c.to))
 	defer l.Close()
 	began := time.Since(d.start).Round(time.Millisecond)
@@ -219,6 +223,7 @@ func (d *operated) run(c shellLine, cutAt int, delay time.Duration) (err error) 
 	default:
 		err = l.Reseal(ctx)
 	}
+
 	d.tell("%v, begun at %v, with %d writes: %.330v", c, began, writes.Load(), strings.Join(strings.Fields(fmt.Sprint(err)), " "))
 	if err == nil && c.verb != "init --retire" {
 		d.give(c.to)
@@ -307,11 +312,15 @@ func playOperators(t *testing.T, seed int) {
 			t.Log("\n" + strings.Join(d.scenario, "\n"))
 		}
 	}()
+
 	first := d.history[0].other
 	require.NoError(t, d.newLocker(first, locktest.ListOf(d.mems, first.servers())).Init(t.Context()))
 	d.give(first)
+
 	var trouble sync.WaitGroup
 	trouble.Go(d.forget)
+
+	// In every third seed one operator works alone. In the others two work at once, and some of their writes are late.
 	if seed%3 == 0 {
 		d.operate(12, 0)
 	} else {
@@ -320,6 +329,7 @@ func playOperators(t *testing.T, seed int) {
 	}
 	trouble.Wait()
 	time.Sleep(4 * time.Second) // the late writes arrive
+
 	if seed%10 == 9 {
 		d.beginAnew()
 	} else {

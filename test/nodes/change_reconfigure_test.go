@@ -30,6 +30,7 @@ func TestReconfigureMovesADeployment(t *testing.T) {
 		require.NoError(t, was.Init(t.Context()))
 		lease, err := was.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		_, err = now.TryAcquire(t.Context(), "x")
 		require.Error(t, err)
@@ -46,10 +47,12 @@ func TestReconfigureMovesADeployment(t *testing.T) {
 		_, err = was.TryAcquire(t.Context(), "y")
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "list")
+
 		second, err := now.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		require.Error(t, lease.Err(), "the old lease ended before")
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost, "the old lease ended before")
 		require.NoError(t, second.Release(t.Context()))
+
 		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)), "again does nothing")
 		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
 	})
@@ -64,6 +67,7 @@ func TestReconfigureNeedsBothLists(t *testing.T) {
 		require.NoError(t, was.Init(t.Context()))
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		from := locktest.ListOf(mems, oldList)
+
 		for _, dead := range []int{0, 2, 4} {
 			mems[dead].Kill()
 			var q *redlock.QuorumError
@@ -71,6 +75,7 @@ func TestReconfigureNeedsBothLists(t *testing.T) {
 			mems[dead].Start()
 			require.Zero(t, sealedAs(mems, seal.Moving)+sealedAs(mems, seal.Retired), "nothing was written")
 		}
+
 		mems[0].Kill()
 		require.ErrorIs(t, now.Reconfigure(t.Context(), from, from[0], from[1]), redlock.ErrConfig, "a majority of the old list")
 		require.ErrorIs(t, now.Reconfigure(t.Context(), from, from[0], from[2]), redlock.ErrConfig, "gone and in the new list")
@@ -101,9 +106,13 @@ func TestReconfigureInterrupted(t *testing.T) {
 				require.NoError(t, was.Init(t.Context()))
 				now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 				from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
+
+				// A new node refuses its seal, so the move stops when the other four are closed.
 				mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 				require.ErrorContains(t, now.Reconfigure(t.Context(), from), "must be repeated")
 				require.Equal(t, 4, sealedAs(mems, seal.Moving))
+
+				// Neither list grants a lock. The first try may end before the client has read the seals.
 				for _, l := range []*redlock.Locker{was, now} {
 					_, err := l.TryAcquire(t.Context(), "x")
 					require.Error(t, err)
@@ -113,12 +122,14 @@ func TestReconfigureInterrupted(t *testing.T) {
 					require.ErrorContains(t, err, "was begun and not finished")
 				}
 				require.ErrorIs(t, was.Reseal(t.Context()), redlock.ErrConfig, "it does not take the change for its own")
+
 				mems[4].Refuse(backend.Seal, nil)
 				if undo {
 					require.NoError(t, was.UndoReconfigure(t.Context(), to))
 					require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }))
 					require.Equal(t, 2, sealedAs(mems, seal.Retired))
 				}
+
 				require.NoError(t, now.Reconfigure(t.Context(), from))
 				require.Equal(t, 3, sealedAs(mems, seal.Strict))
 				require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -134,12 +145,15 @@ func TestReconfigureRefuses(t *testing.T) {
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 3)
 		from := locktest.ListOf(mems, oldList)
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), from), "nothing to move")
+
 		require.NoError(t, was.Init(t.Context()))
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from), "use 4")
+
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).Init(t.Context()))
 		err := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 4).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig, "a node of somebody else")
 		require.ErrorContains(t, err, "mem5")
+
 		require.ErrorIs(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), append(from[:2:2], from[0])), redlock.ErrConfig, "listed twice")
 		_, err = redlock.New(from, redlock.WithListVersion(-1))
 		require.ErrorIs(t, err, redlock.ErrConfig)
@@ -151,6 +165,7 @@ func TestRetire(t *testing.T) {
 		mems := locktest.MemNodes(4)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
 		require.NoError(t, was.Init(t.Context()))
+
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0}), 0).Retire(t.Context()))
 		synctest.Wait()
 		for _, n := range mems[1:3] { // the retired node answers first, or the other two would decide without it
@@ -160,6 +175,7 @@ func TestRetire(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "mem0")
 		require.ErrorContains(t, err, "retired")
+
 		time.Sleep(10 * time.Millisecond) // what it had set is deleted
 		now := locktest.OverList(t, locktest.ListOf(mems, []int{1, 2, 3}), 0)
 		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)), "the newcomer is a node that forgot, and two vote")
@@ -175,14 +191,17 @@ func TestReconfigureAfterAnUndoThatStopped(t *testing.T) {
 		require.NoError(t, was.Init(t.Context()))
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
+
 		require.NoError(t, was.UndoReconfigure(t.Context(), to), "nothing was begun")
 		require.NoError(t, was.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
+
 		mems[4].Refuse(backend.Seal, errors.New("OOM command not allowed"))
-		require.Error(t, now.Reconfigure(t.Context(), from))
+		require.ErrorContains(t, now.Reconfigure(t.Context(), from), "must be repeated")
 		mems[4].Refuse(backend.Seal, nil)
 		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 		require.ErrorContains(t, was.UndoReconfigure(t.Context(), to), "must be repeated")
 		mems[0].Refuse(backend.Seal, nil)
+
 		require.NoError(t, now.Reconfigure(t.Context(), from))
 		require.Equal(t, 3, sealedAs(mems, seal.Strict))
 		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -196,6 +215,7 @@ func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, oldList), 0).Init(t.Context()))
 		from := locktest.ListOf(mems, oldList)
 		locktest.SetAddress(&from[2], "elsewhere")
+
 		err := locktest.OverList(t, locktest.ListOf(mems, newList), 1).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "the same server")
@@ -219,6 +239,8 @@ func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
 	pair := lists[rnd.IntN(len(lists))]
 	was := locktest.OverList(t, locktest.ListOf(mems, pair[0]), 0)
 	require.NoError(t, was.Init(t.Context()))
+
+	// A client of each list acquires the lock again and again, and checks that its rival has no valid lease.
 	end := time.Now().Add(25 * time.Second)
 	held := make(map[string]*redlock.Lease) // by the client: all goroutines of a bubble may be asked
 	guard := make(chan struct{}, 1)
@@ -247,6 +269,8 @@ func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
 	go work("old", "new", was, rand.New(rand.NewPCG(rnd.Uint64(), 1)))
 	twin := locktest.OverList(t, locktest.ListOf(mems, pair[1]), 1)
 	go work("new", "old", twin, rand.New(rand.NewPCG(rnd.Uint64(), 2)))
+
+	// Meanwhile one server at a time has a fault.
 	go func(rnd *rand.Rand) {
 		for time.Now().Before(end.Add(-2 * time.Second)) {
 			time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
@@ -270,6 +294,8 @@ func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
 		}
 		done <- struct{}{}
 	}(rand.New(rand.NewPCG(rnd.Uint64(), 3)))
+
+	// The operator repeats the move, and sometimes tries to undo one that has failed.
 	from, to := locktest.ListOf(mems, pair[0]), locktest.ListOf(mems, pair[1])
 	for tries := 0; time.Now().Before(end); tries++ {
 		time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond)
@@ -280,6 +306,8 @@ func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
 	for range 3 {
 		<-done
 	}
+
+	// Once the faults have ended, the move can be finished.
 	require.NoError(t, was.Close())
 	require.NoError(t, now.Reconfigure(t.Context(), from))
 	require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -355,6 +383,8 @@ func TestReconfigureOfClustersAndGroups(t *testing.T) {
 func moveBetween(t *testing.T, from, to func() []redlock.Node, rnd *rand.Rand) {
 	was, now := locktest.OverList(t, from(), 0), locktest.OverList(t, to(), 1)
 	require.NoError(t, was.Init(t.Context()))
+
+	// A client of each list acquires the lock again and again, and checks that the other has no valid lease.
 	clients := map[string]*redlock.Locker{"old": locktest.OverList(t, from(), 0), "new": locktest.OverList(t, to(), 1)}
 	held := make(map[string]*redlock.Lease)
 	guard := make(chan struct{}, 1)
@@ -385,6 +415,7 @@ func moveBetween(t *testing.T, from, to func() []redlock.Node, rnd *rand.Rand) {
 			}
 		}(rand.New(rand.NewPCG(rnd.Uint64(), 1)))
 	}
+
 	time.Sleep(time.Duration(500+rnd.IntN(1500)) * time.Millisecond)
 	for range 3 { // a change that its operator loses patience with
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+rnd.IntN(3))*time.Millisecond)
@@ -396,8 +427,11 @@ func moveBetween(t *testing.T, from, to func() []redlock.Node, rnd *rand.Rand) {
 	for range clients {
 		<-done
 	}
+
 	require.NotZero(t, got["old"], "the old list granted before")
 	require.NotZero(t, got["new"], "the new one grants afterwards")
+
+	// The old list grants no more. The first try may end before the client has read the seals.
 	_, err := clients["old"].TryAcquire(t.Context(), "y")
 	synctest.Wait()
 	require.Error(t, err)
@@ -415,12 +449,14 @@ func TestReconfigureOneClusterInTwoShapes(t *testing.T) {
 		require.NoError(t, was.Init(t.Context()))
 		lease, err := was.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
+
 		for what, to := range map[string][]redlock.Node{"votes": f.Votes(5), "addresses": f.Votes(3, 1, 2)} {
 			err := locktest.OverList(t, to, 1).Reconfigure(t.Context(), f.Votes(3))
 			require.ErrorIs(t, err, redlock.ErrConfig, what)
 			require.ErrorContains(t, err, "the same Cluster", what)
 			require.ErrorContains(t, err, "Locker.Reseal", what)
 		}
+
 		master := locktest.ListOf(f.Mems, []int{3})
 		require.ErrorContains(t, locktest.OverList(t, append(master, locktest.ListOf(otherMems("m", 2), []int{0, 1})...), 1).Reconfigure(t.Context(), f.Votes(3)),
 			"is the same server as", "nor is one of its masters a node by itself")
@@ -430,7 +466,7 @@ func TestReconfigureOneClusterInTwoShapes(t *testing.T) {
 		require.NoError(t, now.Reseal(t.Context()))
 		second, err := now.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		require.Error(t, lease.Err(), "the lease of the client with three votes ended before")
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost, "the lease of the client with three votes ended before")
 		require.NoError(t, second.Release(t.Context()))
 	})
 }

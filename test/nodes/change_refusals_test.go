@@ -233,11 +233,13 @@ func TestAChangeIsRefusedWithAdvice(t *testing.T) {
 				if c.past != nil {
 					c.past(t, f)
 				}
+
 				before := f.Seals()
 				err := c.command(f)
 				require.ErrorIs(t, err, redlock.ErrConfig)
 				require.ErrorContains(t, err, c.says)
 				require.Equal(t, before, f.Seals())
+
 				if c.advice != nil {
 					require.NoError(t, c.advice(f))
 				}

@@ -97,6 +97,7 @@ func playSealChanges(t *testing.T, disturb func(*fleet)) {
 				if c.before != nil {
 					c.before(t, f)
 				}
+
 				disturb(f)
 				require.NoError(t, c.command(f))
 				if c.list == "" {
@@ -143,12 +144,13 @@ func TestAChangeGivesUpOnASealThatComesAndGoes(t *testing.T) {
 			}
 			return nil
 		}
+
 		require.ErrorContains(t, f.Reseal("0", 0), "try again")
 	})
 }
 
 // Of two operators the slower one writes nothing, even if the other has left the same settings.
-func TestARivalOperatorIsNoClient(t *testing.T) {
+func TestReseal_WritesNothingAfterARivalCommand(t *testing.T) {
 	for name, rival := range map[string]func(*fleet) error{
 		"the same settings": resealWith("012"),
 		"another max TTL":   resealWith("012", longerMaxTTL),
@@ -160,6 +162,7 @@ func TestARivalOperatorIsNoClient(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFleet(t, "012")
+
 				var left []string
 				err := f.Meanwhile(locktest.Close, func() {
 					require.NoError(t, rival(f))
@@ -168,6 +171,7 @@ func TestARivalOperatorIsNoClient(t *testing.T) {
 					}
 					left = f.Seals()
 				}).Reseal("012", 0, redlock.WithCacheMode())
+
 				require.ErrorContains(t, err, "has written nothing")
 				require.Equal(t, left, f.Seals())
 			})
@@ -201,6 +205,7 @@ func TestAChangeBlamesNoRivalForAnEviction(t *testing.T) {
 				}).Reseal("012", 0, longerMaxTTL)
 				require.ErrorContains(t, err, "set volatile-lru for the time of the change")
 				require.NotContains(t, err.Error(), "another client")
+
 				require.NoError(t, f.Reseal("012", 0, longerMaxTTL))
 				require.True(t, f.Grants("012", 0, longerMaxTTL))
 			})
@@ -223,9 +228,11 @@ func TestARepeatedChangeOutlastsALateQuarantine(t *testing.T) {
 			}
 			return nil
 		}
+
 		require.ErrorContains(t, f.Move("012", "345", 1), "must be repeated")
 		_, left, _ := f.Mems[0].Get(fleetQuarantine)
 		require.Equal(t, time.Until(end), left)
+
 		f.Forget("0")
 		require.NoError(t, f.Move("012", "345", 1))
 		require.True(t, f.Grants("345", 1))

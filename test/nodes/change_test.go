@@ -138,7 +138,7 @@ func TestAnUndoIsRepeated(t *testing.T) {
 		for _, back := range []bool{true, false} {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFleet(t, "012")
-				require.Error(t, f.Cut(locktest.Open, "234").Move("012", "234", 1))
+				require.ErrorContains(t, f.Cut(locktest.Open, "234").Move("012", "234", 1), "must be repeated")
 				_ = f.Cut(pass, servers).Undo("012", "234", 0)
 				if back {
 					require.NoError(t, f.Undo("012", "234", 0), "%s on %s", pass, servers)
@@ -152,7 +152,7 @@ func TestAnUndoIsRepeated(t *testing.T) {
 }
 
 // A whole command runs between two passes of another: exactly one of them succeeds, and one list grants.
-func TestTwoOperators(t *testing.T) {
+func TestConcurrentChanges_ExactlyOneSucceeds(t *testing.T) {
 	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open, locktest.Finish} {
 		for name, first := range map[string]func(*fleet) error{"a move": move("012", "678", 1), "a Reseal": reseal("01267", 0)} {
 			synctest.Test(t, func(t *testing.T) {
@@ -174,22 +174,24 @@ func TestTwoOperators(t *testing.T) {
 func TestAMoveOvertakesAReseal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		require.Error(t, f.Cut(locktest.Close, "02").Reseal("012", 0))
-		require.Error(t, f.Cut(locktest.Close, "12").Move("012", "345", 1))
+		require.ErrorContains(t, f.Cut(locktest.Close, "02").Reseal("012", 0), "must be repeated")
+		require.ErrorContains(t, f.Cut(locktest.Close, "12").Move("012", "345", 1), "must be repeated")
 		require.NoError(t, f.Move("012", "345", 1))
 		require.True(t, f.Grants("345", 1))
 	})
 }
 
-func TestANewServerDiesDuringAChange(t *testing.T) {
+func TestReconfigure_GoesOnWithAReplacementForADeadNewServer(t *testing.T) {
 	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open} {
 		for _, lists := range [][2]string{{"345", "346"}, {"01245", "01246"}} {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFleet(t, "012")
 				require.ErrorContains(t, f.Cut(pass, "5").Move("012", lists[0], 1), "list an empty server in its place")
+
 				f.Mems[5].Kill()
 				require.ErrorContains(t, f.Move("012", lists[0], 1), "list an empty server in its place")
 				require.ErrorContains(t, f.Move("012", lists[0], 1, f.Nodes("5")...), "list an empty server in its place")
+
 				require.NoError(t, f.Move("012", lists[1], 1))
 				require.NotEmpty(t, f.Seals()[6])
 				require.True(t, f.Grants(lists[1], 1))
@@ -208,7 +210,7 @@ func TestAnUndoWithoutTheNewList(t *testing.T) {
 	})
 }
 
-func TestAMoveKeepsTheDatabaseOfAServer(t *testing.T) {
+func TestReconfigure_RefusesAnotherDatabaseOfTheSameServer(t *testing.T) {
 	from, err := redlock.ParseNodes("redis://127.0.0.1:1/0")
 	require.NoError(t, err)
 	to, err := redlock.ParseNodes("redis://127.0.0.1:1/1")
@@ -217,13 +219,14 @@ func TestAMoveKeepsTheDatabaseOfAServer(t *testing.T) {
 }
 
 // A node that was named as gone comes back with the old seal, and is retired by the repeated command.
-func TestAGoneNodeComesBack(t *testing.T) {
+func TestReconfigure_RetiresAGoneNodeThatIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		f.Mems[2].Kill()
 		require.NoError(t, f.Move("012", "345", 1, f.Nodes("2")...))
+
 		f.Mems[2].Start()
-		require.Error(t, f.Cut(locktest.Close, "3").Move("012", "345", 1))
+		require.ErrorContains(t, f.Cut(locktest.Close, "3").Move("012", "345", 1), "must be repeated")
 		require.NoError(t, f.Move("012", "345", 1))
 		require.Contains(t, f.Seals()[2], "|retired|")
 	})
@@ -234,11 +237,13 @@ func TestAMoveIsRepeatedWithOtherAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		cutMove(locktest.Open, "5")(t, f)
+
 		all := f.Nodes("210543")
 		for i := range all {
 			locktest.SetAddress(&all[i], fmt.Sprint("alias", i))
 		}
 		require.NoError(t, locktest.OverList(t, all[3:], 1).Reconfigure(t.Context(), all[:3]))
+
 		f.Mems[5].Kill()
 		require.True(t, f.Grants("346", 1))
 		require.NoError(t, f.Move("012", "346", 1))
@@ -269,7 +274,7 @@ func TestAChangeWithNothingToDo(t *testing.T) {
 }
 
 // An error says whether anything was written.
-func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
+func TestReconfigure_SaysWhatItHasWrittenWhenCanceled(t *testing.T) {
 	for pass, says := range map[locktest.Pass]string{"": "has written nothing", locktest.Commit: "UndoReconfigure on a Locker with the old list, list version 0", locktest.Finish: "before you give clients the new list"} {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFleet(t, "012")
@@ -280,6 +285,7 @@ func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
 				time.AfterFunc(time.Millisecond, cancel)
 			}
 			f.Meanwhile(pass, func() { cancel(); time.Sleep(time.Millisecond) })
+
 			err := f.Client("345", 1).Reconfigure(ctx, f.Nodes("012"))
 			require.ErrorIs(t, err, context.Canceled)
 			require.ErrorContains(t, err, says)
@@ -293,7 +299,7 @@ func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
 	for name, meet := range map[string]func(*testing.T, *fleet) *redlock.Locker{
 		"the Locker of a change that has stopped": func(t *testing.T, f *fleet) *redlock.Locker {
 			l := f.Cut(locktest.Commit, "012345").Client("345", 1)
-			require.Error(t, l.Reconfigure(t.Context(), f.Nodes("012")))
+			require.ErrorContains(t, l.Reconfigure(t.Context(), f.Nodes("012")), "must be repeated")
 			return l
 		},
 		"a client that has begun a quarantine": func(t *testing.T, f *fleet) *redlock.Locker {
@@ -309,6 +315,7 @@ func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
 				f := locktest.NewFleet(t, "012")
 				l := meet(t, f)
 				before := f.Seals()
+
 				for range 3 {
 					time.Sleep(time.Minute)
 					require.ErrorIs(t, tryOnce(t, l, "x"), redlock.ErrConfig)
@@ -331,6 +338,7 @@ func TestAChangeThatEndsBeforeItsFirstPass(t *testing.T) {
 				cancel()
 			}
 		})
+
 		err := l.Reconfigure(ctx, f.Nodes("012"))
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorContains(t, err, "has written nothing")
@@ -351,6 +359,7 @@ func TestCloseEndsAChange(t *testing.T) {
 		}
 		before, l := f.Seals(), f.Client("345", 1)
 		time.AfterFunc(200*time.Millisecond, func() { _ = l.Close() })
+
 		err := l.Reconfigure(t.Context(), f.Nodes("012"))
 		require.ErrorIs(t, err, redlock.ErrClosed)
 		require.ErrorContains(t, err, "has written nothing")
@@ -392,14 +401,17 @@ func TestALongQuarantineOutlastsTheNextCommand(t *testing.T) {
 			return "012", 0
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFleet(t, "012", long...)
-			held, err := f.Client("012", 0, long...).Acquire(t.Context(), "granted", redlock.WithoutRenewal())
-			require.NoError(t, err)
-			synctest.Wait() // a holder that is still connecting would seal a majority that forgets
-			require.NoError(t, f.Reseal("012", 0))
-			require.True(t, f.Grants(next(t, f)), name)
-			require.Error(t, held.Err(), name)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012", long...)
+				held, err := f.Client("012", 0, long...).Acquire(t.Context(), "granted", redlock.WithoutRenewal())
+				require.NoError(t, err)
+				synctest.Wait() // a holder that is still connecting would seal a majority that forgets
+
+				require.NoError(t, f.Reseal("012", 0))
+				require.True(t, f.Grants(next(t, f)))
+				require.ErrorIs(t, held.Err(), redlock.ErrLost, "the long lease has ended before the next one is granted")
+			})
 		})
 	}
 }
@@ -436,8 +448,10 @@ func TestRetireEndsNoLease(t *testing.T) {
 			if seal != "" {
 				f.Mems[2].Put(backend.SealPrefix+"lock:", "v1|"+seal+"|1000|0|0|"+f.Mems[2].Replid(), 0)
 			}
+
 			time.Sleep(time.Minute)
 			require.Equal(t, lives, lease.Err() == nil, seal)
+
 			_, err = l.TryAcquire(t.Context(), "y")
 			require.ErrorIs(t, err, redlock.ErrConfig)
 			if lives {
@@ -449,7 +463,7 @@ func TestRetireEndsNoLease(t *testing.T) {
 }
 
 // Beside a retired node, a renewal still counts only on nodes that have kept their data.
-func TestRetireSparesNoLeaseThatIsForgotten(t *testing.T) {
+func TestRetire_LeaseIsLostIfAnotherNodeRestartsEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		lease, err := f.Client("012", 0).Acquire(t.Context(), "x")
@@ -466,8 +480,8 @@ func TestRetireSparesNoLeaseThatIsForgotten(t *testing.T) {
 func TestAMoveAfterAResealWhoseLastPassWasCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		require.Error(t, f.Cut(locktest.Finish, "012").Reseal("01234", 0))
-		require.Error(t, f.Cut(locktest.Commit, "6").Move("01234", "678", 1))
+		require.ErrorContains(t, f.Cut(locktest.Finish, "012").Reseal("01234", 0), "must be repeated")
+		require.ErrorContains(t, f.Cut(locktest.Commit, "6").Move("01234", "678", 1), "must be repeated")
 		require.NoError(t, f.Undo("01234", "678", 0))
 	})
 }
@@ -479,6 +493,7 @@ func TestATicketDoesNotBlockAnOpenedMove(t *testing.T) {
 		ticketFor(t, f.Client("012", 0), "x", time.Hour)
 		leaveSeals(f, "01245", "moving", "3@1")
 		require.ErrorContains(t, f.Move("012", "345", 1), "to go back, call UndoReconfigure")
+
 		leaveSeals(f, "3", "strict", "3@1")
 		require.NoError(t, f.Move("012", "345", 1))
 	})
@@ -495,7 +510,7 @@ func TestAChangeNeedsTheKeysOfEveryOldNode(t *testing.T) {
 }
 
 // A counter on one node may have given a token together with a node that is gone.
-func TestACounterOfOneNodeCountsWhereAnotherIsGone(t *testing.T) {
+func TestReconfigure_HeedsTheCounterOfOneNodeIfAnotherIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		f.Mems[0].Put(backend.FencePrefix+"lock:x", fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), time.Hour)
@@ -521,7 +536,7 @@ func TestACopyGivesUpOnARecordThatKeepsChanging(t *testing.T) {
 }
 
 // A forgotten client has sealed the one node of its list again. The repeated Reseal repairs that.
-func TestAResealRepairsWhatAForgottenClientSealed(t *testing.T) {
+func TestReseal_RepairsTheSealOfAnOutdatedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "0")
 		require.NoError(t, f.Reseal("012", 0))
@@ -536,13 +551,15 @@ func TestAResealRepairsWhatAForgottenClientSealed(t *testing.T) {
 func TestAResealThatWasClosedAgainCanBeFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "0")
-		require.Error(t, f.Cut(locktest.Finish, "012").Reseal("012", 0))
-		require.Error(t, f.Cut(locktest.Close, "01").Reseal("012", 0))
+		require.ErrorContains(t, f.Cut(locktest.Finish, "012").Reseal("012", 0), "must be repeated")
+		require.ErrorContains(t, f.Cut(locktest.Close, "01").Reseal("012", 0), "must be repeated")
+
 		const key = backend.ChangePrefix + "lock:"
 		record, _, _ := f.Mems[0].Get(key)
 		require.Contains(t, record, `"committed"`)
 		f.Mems[0].Put(key, strings.Replace(record, `"committed"`, `"done"`, 1), 0) // the first run's last write comes late
 		f.Forget("1")
+
 		require.NoError(t, f.Reseal("012", 0))
 		require.True(t, f.Grants("012", 0))
 	})
@@ -553,8 +570,10 @@ func TestAResealIsRepeatedAfterAReplacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "0")
 		require.NoError(t, f.Reseal("012", 0))
+
 		f.Mems[2].Kill()
 		require.True(t, f.Grants("013", 0))
+
 		require.ErrorContains(t, f.Cut(locktest.Close, "0").Reseal("013", 0, redlock.WithMaxTTL(2*time.Second)), "to go back")
 		require.NoError(t, f.Reseal("013", 0))
 		require.True(t, f.Grants("013", 0))
@@ -568,6 +587,7 @@ func TestAResealToFewerVotesIsRepeated(t *testing.T) {
 		require.NoError(t, locktest.OverList(t, append(c.Votes(3), f.Nodes("01")...), 0).Init(t.Context()))
 		cut := locktest.OverList(t, append(c.Votes(1), f.Cut(locktest.Open, "1").Nodes("01")...), 0)
 		require.ErrorContains(t, cut.Reseal(t.Context()), "must be repeated")
+
 		f.Hook = nil
 		require.NoError(t, locktest.OverList(t, append(c.Votes(1), f.Nodes("01")...), 0).Reseal(t.Context()))
 	})
@@ -577,13 +597,15 @@ func TestAResealToFewerVotesIsRepeated(t *testing.T) {
 func TestAMoveIsFinishedAfterThreeRunsHaveStoppedEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		require.Error(t, f.Cut(locktest.Open, "034").Move("012", "034", 1))
-		require.Error(t, f.Cut(locktest.Close, "0123").Undo("012", "034", 0))
+		require.ErrorContains(t, f.Cut(locktest.Open, "034").Move("012", "034", 1), "must be repeated")
+		require.ErrorContains(t, f.Cut(locktest.Close, "0123").Undo("012", "034", 0), "must be repeated")
 		undoing := f.Mems[4].Snapshot()
 		require.NoError(t, f.Move("012", "034", 1))
+
 		f.Mems[4].KeepSnapshots()
 		f.Mems[4].Restore(undoing)
 		f.Forget("3")
+
 		require.NoError(t, f.Move("012", "034", 1))
 		require.True(t, f.Grants("034", 1))
 	})

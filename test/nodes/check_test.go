@@ -37,7 +37,7 @@ func found(r redlock.NodeReport, s redlock.Severity) string {
 	return b.String()
 }
 
-func TestCheckFindsClocks(t *testing.T) {
+func TestCheck_WarnsOfClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0)
@@ -46,6 +46,7 @@ func TestCheckFindsClocks(t *testing.T) {
 			require.True(t, r.OK)
 			require.Empty(t, found(r, redlock.Warning))
 		}
+
 		mems[1].StepClock(time.Minute)
 		r := l.Check(t.Context())
 		require.Contains(t, found(r[1], redlock.Warning), "its clock is 1m0s from this machine's -> synchronize both clocks with NTP")
@@ -61,13 +62,14 @@ func TestCheckAllowsForTheRoundTrip(t *testing.T) {
 		nodes[2] = redlock.NodeOver(locktest.FarDialer{Dialer: mems[2].Dialer(), Trip: func() time.Duration { return 1100 * time.Millisecond }})
 		l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), redlock.WithNodeTimeout(3*time.Second))
 		require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "clock")
+
 		mems[1].StepClock(4 * time.Second)
 		require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "the nodes' clocks are 4s apart")
 	})
 }
 
 // Each finding says what was found and what to do.
-func TestCheckFindsWhatIsWrong(t *testing.T) {
+func TestCheck_ReportsMisconfiguredServersWithAdvice(t *testing.T) {
 	servers := redistest.Start(t, 5, redisproc.Options{})
 	var nodes []redlock.Node
 	for _, s := range servers[:4] {
@@ -100,10 +102,12 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	require.Contains(t, found(r[2], redlock.Warning), "it may evict locks (maxmemory-policy allkeys-lru)")
 	require.Contains(t, found(r[3], redlock.Problem), "WRONGPASS")
 	require.Contains(t, found(r[3], redlock.Problem), "-> give the node's user and password")
+
 	for _, one := range r {
 		require.False(t, one.OK)
 		require.NotContains(t, fmt.Sprint(one), "s3cret")
 	}
+
 	servers[0].Kill()
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Problem), "-> no server listens there: start it")
 }
@@ -113,26 +117,29 @@ func TestCheckSaysWhatItCouldNotCheck(t *testing.T) {
 	refuse := func(op backend.Op) func(*memnode.Node) {
 		return func(m *memnode.Node) { m.Refuse(op, errors.New("ERR not now")) }
 	}
-	for i, c := range []struct {
-		fault func(*memnode.Node)
-		says  string
+	for _, c := range []struct {
+		fault      func(*memnode.Node)
+		name, says string
 	}{
-		{refuse(backend.Keys), "the seals of other prefixes: ERR not now"},
-		{refuse(backend.Eval), "the user's rights: ERR not now"},
-		{refuse(backend.Kill), "the user's rights: ERR not now"},
-		{refuse(backend.Check), "the user's rights: ERR not now"},
-		{refuse(backend.Lists), "whether other clients vote on the same servers"},
-		{refuse(backend.Identify), "whether several servers answer at its address: ERR not now"},
-		{func(m *memnode.Node) { m.RefuseNew(true) }, "the user's rights"},
+		{refuse(backend.Keys), "the scan is refused", "the seals of other prefixes: ERR not now"},
+		{refuse(backend.Eval), "scripts are refused", "the user's rights: ERR not now"},
+		{refuse(backend.Kill), "killing a client is refused", "the user's rights: ERR not now"},
+		{refuse(backend.Check), "reading the seal is refused", "the user's rights: ERR not now"},
+		{refuse(backend.Lists), "reading the lists is refused", "whether other clients vote on the same servers"},
+		{refuse(backend.Identify), "the server does not identify itself", "whether several servers answer at its address: ERR not now"},
+		{func(m *memnode.Node) { m.RefuseNew(true) }, "new connections are refused", "the user's rights"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			l := locktest.OverMem(t, mems, locktest.NoLog)
-			require.NoError(t, l.Init(t.Context()))
-			c.fault(mems[1])
-			r := l.Check(t.Context())
-			require.Contains(t, found(r[1], redlock.Warning), "not checked: "+c.says, i)
-			require.Empty(t, found(r[2], redlock.Warning), i)
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				l := locktest.OverMem(t, mems, locktest.NoLog)
+				require.NoError(t, l.Init(t.Context()))
+
+				c.fault(mems[1])
+				r := l.Check(t.Context())
+				require.Contains(t, found(r[1], redlock.Warning), "not checked: "+c.says)
+				require.Empty(t, found(r[2], redlock.Warning))
+			})
 		})
 	}
 }
@@ -169,6 +176,7 @@ func TestCheckOfOtherDatabases(t *testing.T) {
 	nodes, err := redlock.ParseNodes("redis+endpoint://" + server.Addr())
 	require.NoError(t, err)
 	l := locktest.OverRealGroup(t, nodes, redlock.WithNodeTimeout(5*time.Second))
+
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "database 3 has a seal, too")
 	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-select").Err())
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Info), "not checked: the server's other databases")
@@ -199,9 +207,10 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 		require.ErrorContains(t, err, "mem1")
 		require.NotContains(t, err.Error(), "mem2")
 		require.LessOrEqual(t, time.Since(began), 2*locktest.NodeTimeoutOf(l))
+
 		began = time.Now()
-		require.Error(t, l.Health(t.Context()).Err())
-		require.LessOrEqual(t, time.Since(began), locktest.NodeTimeoutOf(l), "who is known to be down is not waited for")
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum)
+		require.LessOrEqual(t, time.Since(began), locktest.NodeTimeoutOf(l), "a node that is known to be down is not waited for")
 
 		mems[0].Start()
 		mems[1].Resume()
@@ -221,16 +230,19 @@ func TestHealthThatIsCutShortBlamesNoNode(t *testing.T) {
 			for _, m := range mems {
 				m.Delay(locktest.NodeTimeoutOf(l) / 2)
 			}
+
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			health := make(chan redlock.Health, 1)
 			go func() { health <- l.Health(ctx) }()
 			synctest.Wait()
+
 			if errors.Is(want, context.Canceled) {
 				cancel()
 			} else {
 				require.NoError(t, l.Close())
 			}
+
 			h := <-health
 			require.ErrorIs(t, h.Err(), want)
 			require.NotErrorIs(t, h.Err(), redlock.ErrNoQuorum)
@@ -247,8 +259,10 @@ func TestHealthAloneEndsTheQuarantine(t *testing.T) {
 		err := l.Health(t.Context()).Err()
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "quarantine")
+
 		time.Sleep(time.Second)
-		require.Error(t, l.Health(t.Context()).Err())
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrQuarantined)
+
 		time.Sleep(locktest.NodesOf(l).Deployment.Quarantine + time.Second)
 		require.NoError(t, l.Health(t.Context()).Err())
 	})
@@ -272,22 +286,27 @@ func TestHealthCountsLeasesAndWaiters(t *testing.T) {
 			h := l.Health(t.Context())
 			require.Equal(t, [2]int{leases, waiting}, [2]int{h.Leases, h.Waiting})
 		}
+
 		count(0, 0)
 		lease, err := l.Acquire(t.Context(), "a", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		many, err := l.AcquireAll(t.Context(), []string{"b", "c"})
 		require.NoError(t, err)
+
 		ctx, stop := context.WithCancel(t.Context())
 		go func() { _, _ = l.Acquire(ctx, "b") }()
 		go func() { _, _ = l.AcquireShared(ctx, "a") }()
 		go func() { _, _ = l.Acquire(ctx, "b", redlock.WithFair()) }()
 		count(2, 3)
+
 		stop()
 		count(2, 0)
+
 		require.NoError(t, many.Release(t.Context()))
 		count(1, 0)
-		time.Sleep(11 * time.Second)
-		require.Error(t, lease.Err())
+
+		time.Sleep(11 * time.Second) // the lease without renewal expires
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
 		count(0, 0)
 	})
 }
@@ -298,6 +317,7 @@ func TestHealthOfACluster(t *testing.T) {
 		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
 		require.NoError(t, l.Init(t.Context()))
 		require.Equal(t, 3, l.Health(t.Context()).Voting())
+
 		f.Give(f.Those(1), 0, 9)
 		f.Give([]int{63}, 1, 10)
 		time.Sleep(time.Minute)
@@ -305,6 +325,7 @@ func TestHealthOfACluster(t *testing.T) {
 		time.Sleep(time.Minute)
 		h := l.Health(t.Context())
 		require.Equal(t, 3, h.Voting(), "two votes on one master are two")
+
 		f.Mems[0].Kill()
 		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum)
 	})
@@ -322,6 +343,7 @@ func TestHealthOfARealServer(t *testing.T) {
 	}
 	before := changes()
 	require.NotEmpty(t, before)
+
 	for _, c := range []struct {
 		bad, good []any
 		says      string
@@ -338,17 +360,19 @@ func TestHealthOfARealServer(t *testing.T) {
 		require.NoError(t, admin.Do(ctx, c.good...).Err())
 		require.NoError(t, l.Health(ctx).Err())
 	}
+
 	require.Equal(t, before, changes())
 }
 
-// A server that takes no writes is found by who locks and by Check, with the same advice, and
-// that ends it.
+// An acquire and Check give the same advice for a server that takes no writes, and following
+// it ends the refusals.
 func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	l := locktest.OverServers(t, servers, redlock.WithNodeTimeout(5*time.Second))
 	require.NoError(t, l.Init(t.Context()))
 	admin := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
 	defer admin.Close()
+
 	for _, c := range []struct{ setting, bad, good, says, do string }{
 		{"maxmemory", "1", "0", "OOM", "raise maxmemory, or free some"},
 		{"min-replicas-to-write", "1", "0", "NOREPLICAS", "bring its replicas back, or lower min-replicas-to-write"},
@@ -360,6 +384,7 @@ func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 		require.False(t, r.OK)
 		require.Contains(t, found(r, redlock.Problem), "it grants no locks now: "+c.says)
 		require.Contains(t, found(r, redlock.Problem), " -> "+c.do)
+
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
 		require.True(t, l.Check(t.Context())[0].OK)
 		lease, err := l.TryAcquire(t.Context(), "x")
@@ -368,42 +393,46 @@ func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 	}
 }
 
-// Who gives up at once begins the quarantines all the same, and tells the truth about when
+// A caller that gives up at once begins the quarantines all the same, and its error says when
 // trying again succeeds, or why it does not.
-func TestAdviceToTryAgain(t *testing.T) {
-	for _, refuses := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			for i, mem := range mems {
-				mem.Delay(time.Duration(i+1) * time.Millisecond)
+func TestQuorumError_SaysWhenARetrySucceeds(t *testing.T) {
+	for name, refuses := range map[string]bool{"a try after RetryAfter succeeds": false, "a refused seal is named": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				for i, mem := range mems {
+					mem.Delay(time.Duration(i+1) * time.Millisecond)
+					if refuses {
+						mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
+					}
+				}
+				once := func() error { // as a command does
+					l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+					defer l.Close()
+					lease, err := l.TryAcquire(t.Context(), "x")
+					if err == nil {
+						err = lease.Release(t.Context())
+					}
+					return err
+				}
+
+				err := once()
+				q, ok := errtype.As[*redlock.QuorumError](err)
+				require.True(t, ok)
 				if refuses {
-					mem.Refuse(backend.Seal, errors.New("OOM command not allowed"))
+					require.ErrorContains(t, err, "could not be written: OOM command not allowed (raise maxmemory")
+					return
 				}
-			}
-			once := func() error { // as a command does
-				l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.DiscardHandler)))
-				defer l.Close()
-				lease, err := l.TryAcquire(t.Context(), "x")
-				if err == nil {
-					err = lease.Release(t.Context())
-				}
-				return err
-			}
-			err := once()
-			q, ok := errtype.As[*redlock.QuorumError](err)
-			require.True(t, ok)
-			if refuses {
-				require.ErrorContains(t, err, "could not be written: OOM command not allowed (raise maxmemory")
-				return
-			}
-			time.Sleep(q.RetryAfter)
-			require.NoError(t, once())
+
+				time.Sleep(q.RetryAfter)
+				require.NoError(t, once())
+			})
 		})
 	}
 }
 
 // A master that restarted is sealed by whoever locks, however short that one lives.
-func TestAShortLifeSealsWhoRestarted(t *testing.T) {
+func TestShortLivedLocker_SealsARestartedMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
@@ -411,10 +440,12 @@ func TestAShortLifeSealsWhoRestarted(t *testing.T) {
 		for i := range f.Mems {
 			f.Delay(i, time.Duration(i+1)*time.Millisecond)
 		}
+
 		l := locktest.OverFake(t, f.Votes(3))
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
+
 		require.Contains(t, found(locktest.OverFake(t, f.Votes(3)).Check(t.Context())[2], redlock.Problem), "it is quarantined for another")
 	})
 }
@@ -427,10 +458,13 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
 		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "if no node of the list was ever used, call Locker.Init once; otherwise begin its quarantine with Locker.Seal")
 		require.NoError(t, was.Init(t.Context()))
+
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
 		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)
+
 		more := locktest.OverMem(t, mems) // whose fourth and fifth are new
 		require.Contains(t, found(more.Check(t.Context())[4], redlock.Problem), "first fix the nodes that are sealed for another setting")
+
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		require.NoError(t, now.Reconfigure(t.Context(), locktest.ListOf(mems, oldList)))
 		all := ""
@@ -459,7 +493,7 @@ func (v veil) Read(p []byte) (int, error) {
 }
 
 // Services whose INFO says less than Redis' are refused by name, or do with best effort.
-func TestServersThatHideThings(t *testing.T) {
+func TestServersThatHidePartsOfInfo_VoteOnlyIfSafeOrWithBestEffort(t *testing.T) {
 	srv := redistest.Start(t, 1, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "noeviction"}})[0]
 	admin := redis.NewClient(&redis.Options{Addr: srv.Addr()})
 	defer func() { require.NoError(t, admin.Close()) }()
@@ -482,6 +516,7 @@ func TestServersThatHideThings(t *testing.T) {
 				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 				return veil{conn, c.hidden}, err
 			}}
+
 			lock := func(opts ...redlock.Option) error {
 				l, err := redlock.New([]redlock.Node{redlock.Master(opt)}, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 				require.NoError(t, err)
@@ -491,12 +526,14 @@ func TestServersThatHideThings(t *testing.T) {
 				}
 				return l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0))
 			}
+
 			if err := lock(); c.strict == "" {
 				require.NoError(t, err)
 			} else {
-				require.ErrorIs(t, err, redlock.ErrConfig, "no waiting mends that")
+				require.ErrorIs(t, err, redlock.ErrConfig, "no waiting fixes that")
 				require.ErrorContains(t, err, c.strict)
 			}
+
 			require.NoError(t, admin.FlushAll(t.Context()).Err())
 			require.NoError(t, lock(redlock.WithBestEffort()))
 			require.NoError(t, lock(redlock.WithBestEffort()), "its seal is known again")
@@ -516,6 +553,7 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 			l := under("lock:")
 			require.NoError(t, l.Init(t.Context()))
 			require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "prefix")
+
 			for _, prefix := range []string{"b:", "{a}:"} {
 				require.NoError(t, under(prefix).Init(t.Context()))
 			}
@@ -525,11 +563,12 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 				require.Contains(t, found(r, redlock.Info), `also sealed for the prefixes "b:", "{a}:": `)
 				require.NotContains(t, found(r, redlock.Warning), "prefix")
 			}
+
 			for i := range 10 {
 				require.NoError(t, under(fmt.Sprint("lock:", i)).Init(t.Context()))
 			}
 			r := l.Check(t.Context())[0]
-			require.Len(t, r.OtherPrefixes, 12)
+			require.Len(t, r.OtherPrefixes, 2+10)
 			require.Contains(t, found(r, redlock.Info), `"lock:8" and 2 more`)
 			require.Contains(t, found(r, redlock.Warning), `under "lock:" and under the prefixes "lock:0", `)
 			require.Contains(t, found(under("lock:0").Check(t.Context())[0], redlock.Warning), `under "lock:0" and under the prefix "lock:", `)
@@ -550,11 +589,14 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 		require.True(t, r.OK, "%+v", r)
 		return r
 	}
+
 	locktest.MakeReplica(t, redistest.Admin(t, servers[1]), servers[0])
 	require.Regexp(t, `cut off together.*empty server.*redis\+endpoint://.*redlock.Endpoint\(rdb.Options\(\)\)`, found(check(plain), redlock.Warning))
 	require.Regexp(t, "no min-replicas-to-write.*two clients", found(check(endpoint), redlock.Warning))
+
 	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	require.Eventually(t, func() bool { return admin.Del(t.Context(), "x").Err() == nil }, redisproc.Patience, 10*time.Millisecond)
+
 	for _, c := range []struct{ setting, bad, good string }{{"min-replicas-max-lag", "11", "10"}, {"repl-backlog-ttl", "12", "0"}} {
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.bad).Err())
 		for _, n := range []redlock.Node{plain, endpoint} {
@@ -563,10 +605,12 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
 		require.Empty(t, found(check(endpoint), redlock.Warning))
 	}
+
 	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-config").Err())
 	r := check(endpoint)
 	require.Empty(t, found(r, redlock.Warning))
 	require.Contains(t, found(r, redlock.Info), "not checked: repl-backlog-ttl")
+
 	require.Contains(t, found(check(endpoint, redlock.WithBestEffort(), redlock.WithKeyPrefix("other:")), redlock.Warning), "best effort: two clients")
 }
 
@@ -581,9 +625,11 @@ func TestCheckNamesSentinelsThatAreDeadOrDisagree(t *testing.T) {
 			require.True(t, r.OK, "%+v", r)
 			return found(r, redlock.Warning)
 		}
+
 		require.NotContains(t, warnings(), "sentinels")
 		f.Names(1, 1, 2)
 		require.Contains(t, warnings(), "name different masters")
+
 		f.Cut(2)
 		require.Contains(t, warnings(), "only 2 of its 3 sentinels answer, and with fewer than 2 it grants no locks: no answer from "+locktest.FakeAddr(2)+" -> ")
 		require.Contains(t, warnings(), "one at a time")
@@ -598,6 +644,7 @@ func TestCheckAsksSentinelsThatAreNotListed(t *testing.T) {
 	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()[:1]})}, redlock.WithNodeTimeout(time.Second))
 	require.NoError(t, l.Init(t.Context()))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "sentinels")
+
 	require.NoError(t, redistest.Admin(t, g.Sentinels[1]).Do(t.Context(), "sentinel", "set", g.Name, "quorum", 1).Err())
 	r := l.Check(t.Context())[0]
 	require.Regexp(t, "a quorum of 1 is no majority of its 3 sentinels.*SENTINEL SET main quorum 2", found(r, redlock.Warning))
@@ -607,6 +654,7 @@ func TestCheckAsksSentinelsThatAreNotListed(t *testing.T) {
 	defer client.Close()
 	overClient := locktest.OverRealGroup(t, []redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(time.Second))
 	require.NotContains(t, found(overClient.Check(t.Context())[0], redlock.Warning), "sentinels")
+
 	g.Sentinels[0].Stop()
 	defer g.Sentinels[0].Cont()
 	for _, l := range []*redlock.Locker{l, overClient} {

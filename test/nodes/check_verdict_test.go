@@ -179,6 +179,7 @@ func TestVerdictOfAClusterCountsByLock(t *testing.T) {
 				f := locktest.NewFakeCluster(c.masters, c.masters)
 				client := func() *redlock.Locker { return locktest.OverFake(t, f.Votes(c.votes), locktest.NoLog) }
 				require.NoError(t, client().Init(t.Context()))
+
 				for _, i := range c.down {
 					f.Mems[i].Kill()
 				}
@@ -253,10 +254,13 @@ func TestVerdictOfMissingRights(t *testing.T) {
 	}
 	require.NoError(t, client().Init(t.Context()))
 	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
+
 	a.Allow(t, a.Rules+" -publish")
 	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
+
 	a.Allow(t, a.Rules+" -eval -evalsha")
 	requireVerdict(t, client, "0 of 1 nodes vote: no quorum, so no lock is granted")
+
 	a.Allow(t, a.Rules+" -zadd")
 	require.False(t, client().Check(t.Context())[0].Verdict.Known)
 }
@@ -276,8 +280,10 @@ func TestVerdictOfServersThatRefuseWrites(t *testing.T) {
 		return locktest.OverServers(t, servers, locktest.NoLog, redlock.WithNodeTimeout(5*time.Second))
 	}
 	require.NoError(t, client().Init(t.Context()))
+
 	tellServer(t, servers[0], "config set maxmemory 1")
 	requireVerdict(t, client, "2 of 3 nodes vote: locks are granted, and one more failure stops them")
+
 	tellServer(t, servers[1], "config set min-replicas-to-write 1")
 	requireVerdict(t, client, "1 of 3 nodes vote: no quorum, so no lock is granted")
 }
@@ -289,8 +295,10 @@ func TestVerdictOfARealCluster(t *testing.T) {
 	client := func() *redlock.Locker { return locktest.OverCluster(t, c, 3, locktest.NoLog) }
 	require.NoError(t, client().Init(t.Context()))
 	requireVerdict(t, client, "3 of 3 nodes vote: locks are granted, and 1 server may fail if cluster-require-full-coverage is no")
+
 	c.Masters[2].Kill()
 	requireVerdict(t, client, "2 of 3 nodes vote: locks are granted, and one more failure may stop them")
+
 	c.Masters[1].Kill()
 	requireVerdict(t, client, "0 of 3 nodes vote: no quorum, so no lock is granted")
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // A master's epoch rises with every slot that it receives.
-func TestOtherSlotsCostABucketNothing(t *testing.T) {
+func TestBucket_IsNotQuarantinedWhenItsMasterGetsOtherSlots(t *testing.T) {
 	for _, client := range []string{"new", "idle", "idle since the last owner"} {
 		t.Run(client, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -29,12 +29,14 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		k := cluster.BucketFor("lock:x", 1, 3)
+
 		f.Give([]int{k}, 3, 9)
 		time.Sleep(5 * time.Second)
 		require.NoError(t, lease.Err(), "two votes carry it")
 		v, _, ok := f.Mems[3].Get(cluster.BucketTags()[k] + "lock:x")
 		require.True(t, ok, "set again where the slot is now")
 		require.Equal(t, lease.Token(), v)
+
 		b := locktest.NodesOf(a).Voters[1].ForKey("lock:x")
 		require.True(t, b.Quarantined())
 		time.Sleep(locktest.ClusterQuarantine)
@@ -82,6 +84,7 @@ func TestClusterRefusalsAreNoVotes(t *testing.T) {
 			k := cluster.BucketFor("lock:x", 0, 1)
 			require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
 			asks := f.Asked(0)
+
 			f.Refuse(k, words)
 			_, err := a.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum, words)
@@ -89,6 +92,7 @@ func TestClusterRefusalsAreNoVotes(t *testing.T) {
 			require.NotErrorIs(t, err, redlock.ErrConfig, words)
 			time.Sleep(200 * time.Millisecond)
 			require.Equal(t, drops, f.Asked(0) > asks, "%s: the owner is looked up again", words)
+
 			f.Refuse(k, "")
 			time.Sleep(time.Second)
 			require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -103,6 +107,7 @@ func TestClusterQuarantinesStartTogether(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a := locktest.OverFake(t, f.Votes(3))
 		require.NoError(t, a.Init(t.Context()))
+
 		lost := f.Those(0)
 		copied := f.Mems[0].Snapshot()
 		f.Mems[0].Kill()
@@ -110,6 +115,7 @@ func TestClusterQuarantinesStartTogether(t *testing.T) {
 		f.Give(lost, 3, 9)
 		require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }), "two votes go on")
 		time.Sleep(time.Second)
+
 		for _, k := range lost {
 			_, left, ok := f.Mems[3].Get(cluster.BucketTags()[k] + locktest.NodesOf(a).Deployment.QuarantineKey)
 			require.True(t, ok, "bucket %d", k)
@@ -124,11 +130,13 @@ func TestClusterWithoutInitWaitsForTheQuarantineOnce(t *testing.T) {
 		a := locktest.OverFake(t, f.Votes(3))
 		_, err := a.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		start := time.Now()
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		require.InDelta(t, locktest.ClusterQuarantine, time.Since(start), float64(2*time.Second))
 		require.NoError(t, lease.Release(t.Context()))
+
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
 			start = time.Now()
 			require.NoError(t, a.Do(t.Context(), name, func(context.Context) error { return nil }))
@@ -146,11 +154,13 @@ func TestClusterVotesArePartOfTheSeal(t *testing.T) {
 		require.NoError(t, three.Init(t.Context()))
 		lease, err := three.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
 		_, err = five.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "3 votes of one Cluster")
 		require.ErrorIs(t, five.Init(t.Context()), redlock.ErrConfig)
 		require.NoError(t, lease.Release(t.Context()))
+
 		require.NoError(t, five.Reseal(t.Context()))
 		_, err = three.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrConfig)
@@ -159,7 +169,7 @@ func TestClusterVotesArePartOfTheSeal(t *testing.T) {
 }
 
 // One vote each on three Clusters, or on two and a master, is a quorum too.
-func TestClusterVotesMix(t *testing.T) {
+func TestClusterVotes_FormAQuorumWithOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x, y := locktest.NewFakeCluster(3, 3), locktest.NewFakeCluster(3, 3)
 		for i := range y.Mems {
@@ -170,11 +180,13 @@ func TestClusterVotesMix(t *testing.T) {
 		nodes = append(nodes, redlock.NodeOver(master.Dialer()))
 		a := locktest.OverFake(t, nodes)
 		require.NoError(t, a.Init(t.Context()))
+
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
 		_, _, ok := master.Get("lock:x")
 		require.True(t, ok)
+
 		for i := range x.Mems {
 			x.Mems[i].Kill()
 		}
@@ -190,6 +202,7 @@ func TestClusterListedTwice(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		_, err := redlock.New(append(f.Votes(1), f.Votes(1)...))
 		require.ErrorIs(t, err, redlock.ErrConfig)
+
 		nodes := append(f.Votes(1, 0), f.Votes(1, 1)...)
 		a := locktest.OverFake(t, append(nodes, f.Votes(1, 2)...))
 		err = a.Init(t.Context())
@@ -206,18 +219,21 @@ func TestClusterHungMaster(t *testing.T) {
 		require.NoError(t, a.Init(t.Context()))
 		lease, err := a.Acquire(t.Context(), "standing")
 		require.NoError(t, err)
+
 		f.Mems[1].Hang()
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
 			start := time.Now()
 			require.NoError(t, a.Do(t.Context(), name, func(context.Context) error { return nil }))
 			require.Less(t, time.Since(start), 300*time.Millisecond)
 		}
+
 		time.Sleep(10 * time.Second)
 		f.Mems[1].Resume()
 		time.Sleep(10 * time.Second)
 		require.NoError(t, lease.Err())
 		require.NoError(t, lease.Release(t.Context()))
 		synctest.Wait()
+
 		for _, m := range f.Mems {
 			for _, key := range m.Keys() {
 				require.Regexp(t, "redlock:(seal|m|o):", key, "nothing else is left")
@@ -234,8 +250,8 @@ func TestClusterNodeIsNoDialer(t *testing.T) {
 	var _ backend.Lagging = v
 }
 
-// TestALookUpThatWasLateIsATimeout, so that Init asks again; one that was refused is none.
-func TestALookUpThatWasLateIsATimeout(t *testing.T) {
+// A late lookup is a timeout, so that Init asks again. A refused one is none.
+func TestSlotLookup_IsATimeoutOnlyIfItWasLate(t *testing.T) {
 	for late, trouble := range map[bool]func(f *locktest.FakeCluster, i int){
 		true:  func(f *locktest.FakeCluster, i int) { f.Delay(i, time.Minute) },
 		false: func(f *locktest.FakeCluster, i int) { f.Mems[i].Kill() },
@@ -247,6 +263,7 @@ func TestALookUpThatWasLateIsATimeout(t *testing.T) {
 			}
 			down := make(chan error, 3)
 			l := locktest.OverFake(t, f.Votes(3, 0, 1, 2), redlock.WithHooks(redlock.Hooks{NodeDown: func(e redlock.NodeEvent) { down <- e.Err }}))
+
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			err = <-down
@@ -283,7 +300,7 @@ func (s slowCluster) Dial(ctx context.Context, addr string, timeout time.Duratio
 }
 
 // A connection for each bucket would take longer than a lease lasts, and so would a question of each to the old master.
-func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
+func TestLease_IsRenewedBeforeIdleBucketsReconnect(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, k := range []int{0, 31, 63} {
 		synctest.Test(t, func(t *testing.T) {
@@ -296,6 +313,7 @@ func TestALeaseWaitsForNoIdleBucket(t *testing.T) {
 			require.NoError(t, err)
 			lease, err := l.Acquire(t.Context(), locktest.NameInBucket(t, k))
 			require.NoError(t, err)
+
 			f.FailOver(0, 1, 9)
 			_ = first.Release(t.Context()) // it finds the failover, and all other buckets get in line
 			time.Sleep(3 * ttl)
@@ -326,7 +344,7 @@ func (f *firstDialCluster) Dial(ctx context.Context, addr string, timeout time.D
 	}), err
 }
 
-func TestAConnectionThatIsNoGoodIsNotKept(t *testing.T) {
+func TestUnusableClusterConnection_IsReplaced(t *testing.T) {
 	for name, spoil := range map[string]func(c *backend.Call, r *backend.Reply){
 		"it leads to a node without slots": func(c *backend.Call, r *backend.Reply) {
 			if c.Op == backend.Members {
@@ -344,8 +362,10 @@ func TestAConnectionThatIsNoGoodIsNotKept(t *testing.T) {
 				f := &firstDialCluster{FakeCluster: locktest.NewFakeCluster(1, 1), spoil: spoil}
 				require.NoError(t, locktest.OverFake(t, f.Votes(1)).Init(t.Context()))
 				l := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: f, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
+
 				_, err := l.TryAcquire(t.Context(), "x")
 				require.Error(t, err)
+
 				time.Sleep(2 * time.Second)
 				_, err = l.TryAcquire(t.Context(), "x")
 				require.NoError(t, err)

@@ -30,12 +30,15 @@ func TestTheLockReachesWhatAClusterClientReaches(t *testing.T) {
 	if len(configReader.ConfigGet(t.Context(), "cluster-announce-hostname").Val()) == 0 {
 		t.Skip("members have host names since Redis 7")
 	}
+
 	c := locktest.StartCluster(t, 3, 0, "--cluster-announce-hostname", "member.invalid")
 	require.NoError(t, locktest.OverCluster(t, c, 3).Init(t.Context()))
+
 	port := strings.TrimPrefix(c.Masters[0].Addr(), "127.0.0.1")
 	refused := func(context.Context) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	silent := func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
 	astray := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", stranger) }
+
 	for name, row := range map[string]struct {
 		seed, reaches string
 		others        func(context.Context) (net.Conn, error)
@@ -56,12 +59,15 @@ func TestTheLockReachesWhatAClusterClientReaches(t *testing.T) {
 			reachesAllMasters(t, &redis.ClusterOptions{Addrs: []string{row.seed + port}, Dialer: dial})
 		})
 	}
+
+	// This case comes last, since it gives the masters passwords.
 	t.Run("NewClient", func(t *testing.T) {
 		for _, s := range c.Masters {
 			admin := redis.NewClient(&redis.Options{Addr: s.Addr()})
 			require.NoError(t, admin.ConfigSet(t.Context(), "requirepass", "of "+s.Addr()).Err())
 			require.NoError(t, admin.Close())
 		}
+
 		var last atomic.Pointer[redis.Client]
 		reachesAllMasters(t, &redis.ClusterOptions{Addrs: []string{"far.invalid" + port}, NewClient: func(o *redis.Options) *redis.Client {
 			_, at, _ := net.SplitHostPort(o.Addr)
@@ -85,6 +91,7 @@ func reachesAllMasters(t *testing.T, opt *redis.ClusterOptions) {
 	require.NoError(t, err)
 	require.Len(t, held, 1)
 	require.NoError(t, lease.Release(t.Context()))
+
 	for _, v := range locktest.NodesOf(l).Voters {
 		s, err := v.Dialer().(backend.Listener).Listen(t.Context(), "channel", time.Second)
 		require.NoError(t, err)
@@ -100,6 +107,7 @@ func TestANewClientThatFailsIsNamed(t *testing.T) {
 				time.Sleep(takes)
 				return nil
 			}}, 1), locktest.NoLog)
+
 			err := l.Init(t.Context())
 			require.ErrorContains(t, err, "NewClient")
 			require.ErrorContains(t, err, want)

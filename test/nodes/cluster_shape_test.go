@@ -127,7 +127,7 @@ func TestAClusterOfAnyShapeLocksEveryName(t *testing.T) {
 	}
 }
 
-func TestCheckCountsTheNamesThatOneMasterStops(t *testing.T) {
+func TestCheck_CountsTheLocksWithLessRedundancy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(5, 5)
 		f.Migrate(f.Those(4), 3)
@@ -169,9 +169,11 @@ func TestVotesOnOneMasterAreForgottenTogether(t *testing.T) {
 				f := locktest.NewFakeCluster(2, 1)
 				a, b := locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog), locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog)
 				require.NoError(t, a.Init(t.Context()))
+
 				then := forget(f)
 				first, err := a.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithoutRenewal())
 				require.NoError(t, err)
+
 				then()
 				second, err := b.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithWait(2*locktest.ClusterQuarantine))
 				require.NoError(t, err)
@@ -195,7 +197,7 @@ func TestTicketsAndWaitersWithVotesOnOneMaster(t *testing.T) {
 		lease, err = b.Redeem(t.Context(), ticket)
 		require.NoError(t, err)
 		_, err = a.Redeem(t.Context(), ticket)
-		require.Error(t, err, "a ticket gives one lease")
+		require.ErrorIs(t, err, redlock.ErrTicket, "a ticket gives one lease")
 
 		for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
 			held, start := lease, time.Now()
@@ -214,6 +216,8 @@ func TestReshardingGivesNoTwoHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+
+		// Two clients contend. Each lease must follow the end of the one before, with a higher fencing token.
 		ctx, stop := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		var mu sync.Mutex
@@ -236,6 +240,8 @@ func TestReshardingGivesNoTwoHolders(t *testing.T) {
 				}
 			})
 		}
+
+		// Meanwhile a master restarts empty, or the bucket of one of the lock's votes moves.
 		for range 20 {
 			if time.Sleep(rand.N(locktest.ClusterQuarantine * 2)); rand.N(4) == 0 {
 				f.Mems[rand.N(3)].Forget()
@@ -243,6 +249,7 @@ func TestReshardingGivesNoTwoHolders(t *testing.T) {
 				f.Migrate([]int{cluster.BucketFor("lock:x", rand.N(3), 3)}, rand.N(3))
 			}
 		}
+
 		stop()
 		wg.Wait()
 		require.NotNil(t, last)

@@ -29,24 +29,29 @@ func TestClusterLifeCycle(t *testing.T) {
 	l := locktest.OverCluster(t, c, 3)
 	require.NoError(t, l.Init(t.Context()))
 	require.NoError(t, l.Init(t.Context()), "again, on buckets that are all sealed")
+
 	for _, name := range []string{"x", "a{b}c", "{}", "{{q}}", "é", "two words", "zzz"} {
 		lease, err := l.Acquire(t.Context(), name, redlock.WithLabel("me"))
 		require.NoError(t, err, name)
 		_, err = l.TryAcquire(t.Context(), name)
 		require.ErrorIs(t, err, redlock.ErrHeld)
+
 		s, err := l.Inspect(t.Context(), name)
 		require.NoError(t, err)
 		require.True(t, s.Held)
 		require.Equal(t, lease.Token(), s.Token)
 		require.Equal(t, "me", s.Label)
+
 		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrReleased)
 	}
+
 	lease, err := l.Acquire(t.Context(), "broken")
 	require.NoError(t, err)
 	require.NoError(t, l.Break(t.Context(), "broken", lease.Token()))
-	require.Error(t, lease.Release(t.Context()))
+	require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+
 	for _, r := range l.Check(t.Context()) {
 		require.True(t, r.OK, "%+v", r)
 	}
@@ -62,6 +67,7 @@ func TestClusterFullCoverageAndAMovingSlot(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	lease, err := l.Acquire(t.Context(), "x") // 10 s
 	require.NoError(t, err)
+
 	k := cluster.BucketFor("lock:x", 1, 3)
 	require.NoError(t, c.Migrate(t.Context(), cluster.BucketSlot(k), c.Masters[1], c.Masters[2], func(step string) {
 		// Its vote is missing while the slot is between two masters.
@@ -70,6 +76,7 @@ func TestClusterFullCoverageAndAMovingSlot(t *testing.T) {
 	}))
 	require.NoError(t, lease.Extend(t.Context(), 10*time.Second), "and after")
 	require.NoError(t, c.Migrate(t.Context(), cluster.BucketSlot(k), c.Masters[2], c.Masters[1], nil), "and back")
+
 	require.NoError(t, replaced(t, c, 0))
 	require.Eventually(t, func() bool {
 		return lease.Extend(context.Background(), 10*time.Second) == nil
@@ -291,10 +298,13 @@ func TestClusterUnderLoad(t *testing.T) {
 	require.NoError(t, a.Init(t.Context()))
 	quarantine := locktest.NodesOf(a).SealSites[0].Quarantine()
 	require.Less(t, quarantine, 6*time.Second)
+
 	s := stand(t, a, b, 6)
 	load := newTraffic(t)
 	load.drive("a", a, 3, 4)
 	load.drive("b", b, 3, 4)
+
+	// step plays an event and waits for its quarantines. The standing leases must survive, and the load must go on.
 	step := func(what string, f func() error) {
 		t.Helper()
 		load.standstill()
@@ -307,6 +317,7 @@ func TestClusterUnderLoad(t *testing.T) {
 		t.Logf("%-28s took %v, longest time without a grant %v", what, done.Round(time.Millisecond), still.Round(time.Millisecond))
 		require.Less(t, still, 3*time.Second, "%s: two of three votes go on", what)
 	}
+
 	old, heir := c.Masters[0], c.Replicas[0][0]
 	step("failover to the replica", func() error { return c.Failover(t.Context(), heir) })
 	step("and back", func() error { return c.Failover(t.Context(), old) })
@@ -319,6 +330,7 @@ func TestClusterUnderLoad(t *testing.T) {
 		}
 		return nil
 	})
+
 	load.stop()
 	for _, lease := range s.leases {
 		require.NoError(t, lease.Release(t.Context()))
@@ -345,10 +357,9 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...redlock.
 	return locktest.OverRealGroup(tb, nodes, opts...)
 }
 
-// TestOneVoteOfEachCluster is three real Clusters that are one vote each: a
-// failover of one, and the end of another, cost one vote; a planned failover while a vote
-// is missing gives no name to two. Leases that stand go on.
-func TestOneVoteOfEachCluster(t *testing.T) {
+// Three real Clusters are one vote each. A failover of one, and the end of another, cost one vote. A planned failover while
+// a vote is missing gives no lock two holders. Leases that are held go on.
+func TestThreeClusters_KeepLeasesThroughFailoversAndAnOutage(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	// Not parallel: a failover makes all buckets of both clients connect at once.
 	var clusters []*redisproc.Cluster
@@ -407,6 +418,7 @@ func TestSeveralKeysInACluster_OnEachVersion(t *testing.T) {
 	l := locktest.OverCluster(t, c, 3, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, l.Init(t.Context()))
 	names := []string{"a", "x{b}y", "{}", "{{q}}", "é"}
+
 	for _, name := range names {
 		lease, err := l.Acquire(t.Context(), name, redlock.WithFencing(), redlock.WithLabel("me"))
 		require.NoError(t, err, name)
@@ -482,7 +494,7 @@ func TestOneClusterIsNotNIndependentNodes_OnEachVersion(t *testing.T) {
 // The slot of a lock that is held is moved, and then its master is killed. The holder
 // renews: it keeps its lease through the move, and through the failover, or is told
 // that it is lost before anybody else can have it.
-func TestTheSlotMovesAndItsMasterDies_OnEachVersion(t *testing.T) {
+func TestLease_SurvivesASlotMoveAndOutlivesOrReportsAFailover_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)
@@ -495,6 +507,7 @@ func TestTheSlotMovesAndItsMasterDies_OnEachVersion(t *testing.T) {
 	from := c.Owner(t.Context(), cluster.BucketSlot(k))
 	to := c.Masters[2]
 	require.NotSame(t, from, to)
+
 	require.NoError(t, c.Migrate(t.Context(), cluster.BucketSlot(k), from, to, func(step string) { require.NoError(t, lease.Err(), step) }))
 	until := lease.Until()
 	require.Eventually(t, func() bool { return lease.Until().After(until) }, 10*time.Second, 10*time.Millisecond, "renewed at its new place")

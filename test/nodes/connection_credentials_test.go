@@ -49,9 +49,11 @@ func TestNewConnectionsReadTheFiles(t *testing.T) {
 	require.NoError(t, os.WriteFile(old.file("password"), []byte("old"), 0o600))
 	s := startSecured(t, a)
 	require.NoError(t, redistest.Admin(t, s.Server).ConfigSet(t.Context(), "requirepass", "new").Err())
+
 	address := fmt.Sprintf("://%s?ca_file=%s&cert_file=%s&key_file=%s&password_file=%s",
 		s.tls, old.file("ca"), old.file("client"), old.file("client-key"), old.file("password"))
 	plain, endpoint, member := parseOne(t, "rediss"+address), parseOne(t, "rediss+endpoint"+address), parseOne(t, "rediss+cluster"+address)
+
 	for _, name := range []string{"ca", "client", "client-key", "password"} {
 		_, err := locktest.DialerOf(plain).Dial(t.Context(), longEnough)
 		require.Error(t, err, "before %s is replaced", name)
@@ -63,6 +65,7 @@ func TestNewConnectionsReadTheFiles(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	}
+
 	subscription, err := locktest.DialerOf(plain).(backend.Listener).Listen(t.Context(), "channel", longEnough)
 	require.NoError(t, err)
 	subscription.Close()
@@ -83,10 +86,12 @@ func TestNewConnectionsToAGroupReadTheFiles(t *testing.T) {
 	n := parseOne(t, fmt.Sprintf("rediss+sentinel://%s/main?sentinel_tls=false&ca_file=%s&password_file=%[3]s/of-the-master&sentinel_password_file=%[3]s/of-the-sentinels",
 		strings.Join(securedGroup(t, a, "server"), ","), old.file("ca"), old.dir))
 	l := locktest.OverRealGroup(t, []redlock.Node{n}, redlock.WithNodeTimeout(longEnough))
+
 	copyFile(t, a.file("ca"), old.file("ca"))
 	for _, name := range passwords {
 		require.NoError(t, os.WriteFile(filepath.Join(old.dir, name), []byte(name), 0o600))
 	}
+
 	require.NoError(t, l.Init(t.Context()))
 	deaf, err := locktest.NodesOf(l).Groups[0].CheckSubscribe()
 	require.NoError(t, err, "it subscribes at the sentinels")
@@ -103,10 +108,12 @@ func TestAdviceForACertificateWithoutNames(t *testing.T) {
 		n := parseOne(t, fmt.Sprintf("rediss://%s?ca_file=%s&cert_file=%s&key_file=%s%s", s.tls, a.file("ca"), a.file("client"), a.file("client-key"), more))
 		return found(locktest.OverRealGroup(t, []redlock.Node{n}, redlock.WithNodeTimeout(longEnough)).Check(t.Context())[0], redlock.Problem)
 	}
+
 	for _, name := range []string{"", "&server_name=server", "&server_name=other"} {
 		require.Contains(t, check(name), "-> reissue the server's certificate with its host as subjectAltName", name)
 	}
 	require.NotContains(t, check("&skip_verify=true"), "certificate")
+
 	a.sign("server", &x509.Certificate{DNSNames: []string{"server"}})
 	s = startSecured(t, a)
 	require.Contains(t, check(""), "server_name=NAME")
@@ -124,7 +131,8 @@ func TestCheckWarnsNearMaxClients(t *testing.T) {
 		return found(l.Check(t.Context())[0], redlock.Warning)
 	}
 	require.NotContains(t, warnings("redis://"), "maxclients")
-	for range 89 {
+
+	for range 89 { // with the admin's and that of Check, more than 90 % of maxclients
 		conn, err := locktest.DialerOf(parseOne(t, server.Addr())).Dial(t.Context(), longEnough)
 		require.NoError(t, err)
 		t.Cleanup(conn.Close)

@@ -73,6 +73,7 @@ func eachKind(t *testing.T, f func(t *testing.T, d farDeployment)) {
 				first := d.locker(t)
 				require.NoError(t, first.Init(t.Context()))
 				require.NoError(t, first.Close())
+
 				f(t, d)
 			})
 		})
@@ -109,9 +110,11 @@ func TestAFirstTryWaitsForTheConnection(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		l := d.locker(t)
+
 		acquire, release := pairTimes(t, l, "x")
 		require.Equal(t, time.Duration(d.cold)*farTrip, acquire)
 		require.Equal(t, farTrip, release)
+
 		start := time.Now()
 		require.NoError(t, l.Close())
 		require.LessOrEqual(t, time.Since(start), farTrip)
@@ -120,7 +123,7 @@ func TestAFirstTryWaitsForTheConnection(t *testing.T) {
 
 // A process that locks once has its quorum of near nodes before a far one is connected. It still begins that one's
 // quarantine, which no other process may be there to do. For a node that hangs it waits one node timeout.
-func TestAShortProcessSealsAFarNode(t *testing.T) {
+func TestShortLivedLocker_SealsAFarNode(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.each((*memnode.Node).Forget)
 		near := locktest.ListOf(locktest.MemNodes(7), []int{3, 4, 5, 6})
@@ -131,6 +134,7 @@ func TestAShortProcessSealsAFarNode(t *testing.T) {
 			return l
 		}
 		require.NoError(t, begin().Init(t.Context()))
+
 		d.each((*memnode.Node).Forget)
 		d.moveAway()
 		l := begin()
@@ -168,7 +172,7 @@ func TestCloseGivesUpOnANodeThatNeverConnects(t *testing.T) {
 	})
 }
 
-func TestOperatorsWaitForTheConnection(t *testing.T) {
+func TestHealthInspectCheckAndInit_WaitForAFarConnection(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		require.NoError(t, d.locker(t).Health(t.Context()).Err())
@@ -178,6 +182,7 @@ func TestOperatorsWaitForTheConnection(t *testing.T) {
 			require.Equal(t, farTrip, r.RoundTrip)
 			require.NotContains(t, found(r, redlock.Problem), "node timeout")
 		}
+
 		d.each((*memnode.Node).Forget)
 		require.NoError(t, d.locker(t).Init(t.Context()))
 	})
@@ -191,11 +196,12 @@ func TestCheckWarnsOfARoundTripCloseToTheNodeTimeout(t *testing.T) {
 }
 
 // Each of many callers pays one round trip, on one connection to each server.
-func TestACrowdPaysOneRoundTrip(t *testing.T) {
+func TestConcurrentCallers_PayOneRoundTripEach(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		l := d.locker(t)
 		pairTimes(t, l, "warm")
+
 		var callers sync.WaitGroup
 		for i := range 100 {
 			callers.Go(func() {
@@ -208,6 +214,7 @@ func TestACrowdPaysOneRoundTrip(t *testing.T) {
 			})
 		}
 		callers.Wait()
+
 		d.each(func(m *memnode.Node) {
 			_, open := m.Connections()
 			require.LessOrEqual(t, open, 2)
@@ -216,7 +223,7 @@ func TestACrowdPaysOneRoundTrip(t *testing.T) {
 }
 
 // The master is confirmed beside the calls, and for a Locker that rests not at all.
-func TestConfirmationsFollowTheCalls(t *testing.T) {
+func TestMasterConfirmation_DelaysNoCallAndStopsWhenIdle(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		l := d.locker(t)
@@ -226,29 +233,33 @@ func TestConfirmationsFollowTheCalls(t *testing.T) {
 			acquire, _ := pairTimes(t, l, fmt.Sprint(i))
 			require.Equal(t, farTrip, acquire, "lock %d", i)
 		}
+
 		time.Sleep(time.Minute) // the comparison of the lists comes to rest
 		asked, commands := d.asked(), d.mems[0].Commands()
 		time.Sleep(time.Hour)
 		require.Equal(t, asked, d.asked())
 		require.Equal(t, commands, d.mems[0].Commands())
+
 		acquire, _ := pairTimes(t, l, "0")
 		require.LessOrEqual(t, acquire, 3*farTrip, "after a rest the master is confirmed first")
 	})
 }
 
 // Only an endpoint needs new connections, since they are its guard.
-func TestAWorkingConnectionIsEnough(t *testing.T) {
+func TestRefusedDials_StopOnlyAnEndpoint(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		l := d.locker(t)
 		pairTimes(t, l, "warm")
 		d.each(func(m *memnode.Node) { m.RefuseNew(true) })
 		time.Sleep(time.Hour)
+
 		if locktest.NodesOf(l).Voters[0].Config().Kind == node.Endpoint {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			return
 		}
+
 		var callers sync.WaitGroup
 		for i := range 64 {
 			callers.Go(func() {
@@ -268,6 +279,7 @@ func TestNodesThatHangCostOneTimeout(t *testing.T) {
 		used, unused := d.locker(t), d.locker(t)
 		pairTimes(t, used, "warm")
 		d.each((*memnode.Node).Hang)
+
 		for _, l := range []*redlock.Locker{used, used, used, unused, unused} {
 			start := time.Now()
 			_, err := l.TryAcquire(t.Context(), "x")
@@ -278,7 +290,7 @@ func TestNodesThatHangCostOneTimeout(t *testing.T) {
 }
 
 // The nearest node is dead, and the others are at different distances.
-func TestTheQuorumsFarthestNodeDecides(t *testing.T) {
+func TestLatency_IsThatOfTheQuorumsFarthestNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 5)
 		for i, m := range mems {
@@ -286,6 +298,7 @@ func TestTheQuorumsFarthestNodeDecides(t *testing.T) {
 		}
 		mems[0].Hang()
 		l := locktest.OverMem(t, mems, locktest.NoLog)
+
 		const quorum = 4 * 45 * time.Millisecond
 		acquire, _ := pairTimes(t, l, "first")
 		require.Equal(t, 3*quorum, acquire)
@@ -298,12 +311,13 @@ func TestTheQuorumsFarthestNodeDecides(t *testing.T) {
 }
 
 // A call that has to be sent again has the node timeout for each run.
-func TestScriptsAreFlushedFarAway(t *testing.T) {
+func TestScriptFlush_CostsOneMoreRoundTrip(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		d.moveAway()
 		l := d.locker(t)
 		pairTimes(t, l, "warm")
 		time.Sleep(time.Second)
+
 		d.each(func(m *memnode.Node) { m.FlushScripts() })
 		acquire, release := pairTimes(t, l, "x", redlock.WithLabel("me"))
 		require.Equal(t, 2*farTrip, acquire)
@@ -325,6 +339,7 @@ func TestRealScriptFlushWithBatchesInFlight(t *testing.T) {
 	}
 	l := locktest.OverRealGroup(t, nodes)
 	require.NoError(t, l.Init(t.Context()))
+
 	var callers sync.WaitGroup
 	for i := range 16 {
 		callers.Go(func() {
@@ -340,6 +355,7 @@ func TestRealScriptFlushWithBatchesInFlight(t *testing.T) {
 		})
 	}
 	callers.Wait()
+
 	require.NoError(t, l.Close())
 	for _, admin := range admins {
 		if stats := admin.Info(t.Context(), "errorstats").Val(); stats != "" { // Redis 6.0 has none
@@ -357,6 +373,7 @@ func TestALinkThatBecomesSlowFailsNoCall(t *testing.T) {
 		l := locktest.OverMem(t, mems)
 		pairTimes(t, l, "warm")
 		mems[0].Delay(farTrip)
+
 		var callers sync.WaitGroup
 		for i := range 16 {
 			callers.Go(func() {
@@ -376,6 +393,7 @@ func TestABurstBeyondTheBatchesInFlightFailsNoCall(t *testing.T) {
 		mems[0].Delay(farTrip)
 		l := locktest.OverMem(t, mems)
 		pairTimes(t, l, "warm")
+
 		var callers sync.WaitGroup
 		for i := range backend.MaxBatches + 100 {
 			callers.Go(func() {
@@ -396,6 +414,7 @@ func TestABusyNodeProlongsNoWaitForAHungOne(t *testing.T) {
 		pairTimes(t, l, "warm")
 		mems[1].Hang()
 		mems[2].Hang()
+
 		var callers sync.WaitGroup
 		for i := range 4000 {
 			callers.Go(func() {
@@ -422,6 +441,7 @@ func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
 			require.NoError(t, l.Init(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 			require.NoError(t, err)
+
 			time.Sleep(node.ConfirmationTTL + time.Second)
 			mems[2].Delay(10 * time.Millisecond)
 			require.NoError(t, lease.Release(t.Context()))

@@ -74,9 +74,11 @@ func requireAdvice(t *testing.T, nodes []redlock.Node, cause, advice string) {
 	require.Contains(t, first.What, cause)
 	require.NotContains(t, first.What, advice)
 	require.Contains(t, first.Do, advice, first.What)
+
 	_, err := l.TryAcquire(t.Context(), "x")
 	require.ErrorContains(t, err, advice)
 	require.NotRegexp(t, `S3CRET|--node-timeout`, first.What+first.Do+err.Error())
+
 	again := l.Check(t.Context())[0].Findings[0]
 	require.Contains(t, again.Do, advice, again.What)
 }
@@ -123,6 +125,7 @@ func TestFirstConnectionToAServer(t *testing.T) {
 	a := newAuthority(t)
 	plain, secure := startHosted(t, a)
 	good, hosted := "redis://:S3CRET@"+plain, "rediss://:S3CRET@"+secure
+
 	followAdvice(t, []mistake{
 		{"no password", plain, "NOAUTH", "redis://:PASSWORD@HOST", good},
 		{"a password without its colon", "redis://S3CRET@" + plain, "NOAUTH", "with the colon", good},
@@ -134,6 +137,8 @@ func TestFirstConnectionToAServer(t *testing.T) {
 		{"no TLS to a TLS port", "redis://:S3CRET@" + secure, "", "rediss://HOST", ""},
 		{"TLS to a plain port", "rediss://:S3CRET@" + plain, "", "not rediss", good},
 	})
+
+	// These mistakes are made in Options. The first of each pair has the mistake, and the second follows the advice.
 	for advice, options := range map[string][2]*redis.Options{
 		"Options.Password":             {{Addr: plain}, {Addr: plain, Password: "S3CRET"}},
 		"TLSConfig.InsecureSkipVerify": {{Addr: secure, TLSConfig: &tls.Config{ServerName: "redis.test"}}, {Addr: secure, Password: "S3CRET", TLSConfig: &tls.Config{InsecureSkipVerify: true}}},
@@ -148,11 +153,12 @@ func TestFirstConnectionToAServer(t *testing.T) {
 }
 
 // The advice reaches Check's Do from behind every kind of address.
-func TestFirstConnectionToWhatIsNoRedis(t *testing.T) {
+func TestFirstConnection_GivesAdviceIfThePeerIsNotRedis(t *testing.T) {
 	t.Parallel()
 	silent, hangsUp := listenAs(t, "", false), listenAs(t, "", true)
 	http, alerts := listenAs(t, "HTTP/1.1 400 Bad Request\r\n\r\n", false), listenAs(t, "\x15\x03\x01\x00\x02\x02\x46", false)
 	protected := listenAs(t, "-DENIED Redis is running in protected mode because it is. Do this.\r\n", true)
+
 	for _, form := range []string{"://%", "+endpoint://%", "+sentinel://%/m", "+cluster://%"} {
 		t.Run("redis"+strings.Split(form, ":")[0], func(t *testing.T) {
 			t.Parallel()
@@ -218,6 +224,7 @@ func TestFirstConnectionToACluster(t *testing.T) {
 	t.Parallel()
 	seed := locktest.StartCluster(t, 3, 0).Addrs()[0]
 	followAdvice(t, []mistake{{"a member as a server", seed, "", "redis+cluster://", "redis+cluster://" + seed}})
+
 	over := func(dial func(context.Context, string, string) (net.Conn, error)) []redlock.Node {
 		return redlock.Cluster(&redis.ClusterOptions{Addrs: []string{seed}, Dialer: dial}, 3)
 	}

@@ -125,14 +125,17 @@ func TestIdleLocker_LeavesAnEmptyServerToTheNextCall(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.NoError(s, s.try())
 		time.Sleep(2 * time.Second)
+
 		s.each((*memnode.Node).Forget)
 		time.Sleep(time.Minute)
 		require.Zero(s, s.costOf(time.Hour))
+
 		s.each(func(n *memnode.Node) {
 			for _, key := range n.Keys() {
 				require.NotContains(s, key, "seal")
 			}
 		})
+
 		require.ErrorIs(s, s.try(), redlock.ErrQuarantined)
 		time.Sleep(25 * time.Second)
 		require.NoError(s, s.try())
@@ -164,6 +167,7 @@ func TestIdleLocker_UsesAServerThatWasPreparedMeanwhile(t *testing.T) {
 		s := idleService{t, l, mems}
 		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
 		time.Sleep(time.Minute)
+
 		mems[0].Forget()
 		time.Sleep(time.Minute)
 		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context()))
@@ -179,6 +183,7 @@ func TestIdleLocker_RestsAfterTheServersTimeout(t *testing.T) {
 			_, open := s.mems[0].Connections()
 			require.Zero(s, open)
 		}
+
 		s.each((*memnode.Node).Reset)
 		require.Zero(s, s.costOf(time.Hour))
 		require.NoError(s, s.try())
@@ -192,9 +197,11 @@ func TestIdleLocker_SealsOneOfThree(t *testing.T) {
 		s := idleService{t, l, mems}
 		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
 		time.Sleep(time.Minute)
+
 		mems[1].Reset()
 		mems[2].Reset()
 		time.Sleep(time.Minute)
+
 		mems[0].Kill()
 		mems[0].Start()
 		time.Sleep(15 * time.Second)
@@ -209,11 +216,13 @@ func TestIdleLocker_GivesUpOnOneNodeWhileItSealsAnother(t *testing.T) {
 		s := idleService{t, l, mems}
 		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
 		time.Sleep(time.Minute)
+
 		mems[0].Kill()
 		time.Sleep(time.Minute)
 		mems[1].Kill()
 		mems[1].Start()
 		time.Sleep(time.Hour)
+
 		mems[0].Start()
 		require.Zero(t, s.costOf(time.Hour))
 		require.NoError(t, s.try())
@@ -229,11 +238,13 @@ func TestIdleLocker_DialsSeldomAndGivesUp(t *testing.T) {
 		s := idleService{t, l, nil}
 		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
 		time.Sleep(time.Minute)
+
 		before := address.Dials()
 		server.Kill()
 		time.Sleep(node.VigilFor + 2*time.Second)
 		dials := address.Dials() - before
 		require.InDelta(t, 115, dials, 45, "one in 4 to 8 s")
+
 		time.Sleep(time.Hour)
 		require.Equal(t, before+dials, address.Dials())
 		synctest.Wait()
@@ -260,7 +271,7 @@ func TestIdleLocker_DoesNotSealForItsWriteTests(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
 		mems[0].Refuse(backend.Try, errors.New("OOM command not allowed"))
-		require.Error(t, l.Health(t.Context()).Err())
+		require.ErrorContains(t, l.Health(t.Context()).Err(), "OOM")
 		time.Sleep(time.Minute + 500*time.Millisecond)
 
 		mems[0].Forget()

@@ -164,6 +164,7 @@ func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 				&slowMinute{name: fmt.Sprint(kind, ", requests take ", d), nodes: nodes, open: up, later: up})
 		}
 	}
+
 	playSlowMinutes(t, minutes)
 	for _, m := range minutes {
 		if m.open.DelayUp+m.open.DelayDown > slowReply {
@@ -180,6 +181,7 @@ func TestRealLockersOutliveCallbacksThatHang(t *testing.T) {
 	t.Parallel()
 	var lockers sync.WaitGroup
 	defer lockers.Wait()
+
 	for kind, nodes := range startEachKind(t) {
 		for _, callback := range []string{"Dialer", "OnConnect"} {
 			var mended atomic.Bool
@@ -195,6 +197,8 @@ func TestRealLockersOutliveCallbacksThatHang(t *testing.T) {
 					return new(net.Dialer).DialContext(ctx, network, addr)
 				},
 			}
+
+			// One Locker is shut down while its callback hangs. The other one acquires the lock once callbacks work again.
 			closed, l := withDefaults(t, nodes(opt)), withDefaults(t, nodes(opt))
 			//nolint:testifylint // require is not for other goroutines
 			lockers.Go(func() {
@@ -204,6 +208,7 @@ func TestRealLockersOutliveCallbacksThatHang(t *testing.T) {
 					assert.ErrorContains(t, err, "has not returned", "%s, %s", kind, callback)
 				}
 				assert.NoError(t, closed.Shutdown(t.Context()))
+
 				mended.Store(true)
 				assert.NoError(t, l.Do(t.Context(), callback, func(context.Context) error { return nil }, redlock.WithWait(time.Minute)), "%s, %s", kind, callback)
 			})

@@ -101,11 +101,14 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 				l := d.locker(t)
 				others := holdingMany(t, l, 5)
 				lease := holding(t, l)
+
 				d.slowDown(slowReply)
 				for began := time.Now(); time.Since(began) < time.Minute; {
 					meanwhile(t, d, l, lease)
 					require.NoError(t, lease.Err(), "after %v", time.Since(began))
 				}
+
+				// Once the nodes are quick again, acquires and releases work, and no lock is left.
 				d.slowDown(0)
 				time.Sleep(4 * slowReply)
 				pairTimes(t, l, "other")
@@ -127,6 +130,7 @@ func TestASlowRenewalKeepsItsConnectionAndIsDatedByItsRequest(t *testing.T) {
 		lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL),
 			redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) { renewed <- e }})))
 		validity := time.Until(lease.Until())
+
 		mems[0].RefuseNew(true)
 		mems[0].Delay(slowReply)
 		for range 10 {
@@ -166,6 +170,7 @@ func TestLeasesLiveWhileOnlyWritesAreSlow(t *testing.T) {
 				eachKind(t, func(t *testing.T, d farDeployment) {
 					d.slowDown(time.Millisecond)
 					leases := holdingMany(t, d.locker(t), n)
+
 					d.each(func(m *memnode.Node) { m.DelayOp(backend.Extend, delay) })
 					time.Sleep(time.Minute)
 					for _, lease := range leases {
@@ -181,10 +186,12 @@ func TestAReleaseWaitsOneTimeoutForASlowNodeThatRefusesConnections(t *testing.T)
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		l := d.locker(t)
 		lease := holding(t, l)
+
 		d.slowDown(slowReply)
 		d.each(func(m *memnode.Node) { m.RefuseNew(true) })
 		_, err := l.TryAcquire(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 		time.Sleep(time.Second)
 		d.each((*memnode.Node).Hang)
 		time.Sleep(1500 * time.Millisecond)
@@ -205,6 +212,7 @@ func TestCloseDoesNotWaitForTheSealOfANodeThatHungWhileConnecting(t *testing.T) 
 				time.Sleep(hangsAfter)
 				d.each((*memnode.Node).Hang)
 				time.Sleep(2 * time.Second)
+
 				began := time.Now()
 				_ = l.Close() // it cannot release a lock that it may have won
 				require.LessOrEqual(t, time.Since(began), 4*locktest.NodeTimeoutOf(l))
@@ -221,18 +229,22 @@ func TestADroppedConnectionCostsOneCallerOneTimeout(t *testing.T) {
 		lease := holding(t, l)
 		pairTimes(t, l, "x")
 		time.Sleep(time.Second)
+
 		d.each((*memnode.Node).DropSilently)
 		began := time.Now()
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Equal(t, locktest.NodeTimeoutOf(l), time.Since(began))
+
 		synctest.Wait()
 		acquire, _ := pairTimes(t, l, "x")
 		require.LessOrEqual(t, acquire, time.Duration(d.cold)*trip, "no more than a first connection")
+
 		for range 10 {
 			d.each((*memnode.Node).DropSilently)
 			time.Sleep(5 * time.Second)
 		}
+
 		require.NoError(t, lease.Release(t.Context()))
 		time.Sleep(time.Second)
 		d.requireNoLocks(t)
@@ -247,10 +259,12 @@ func TestAConnectionDroppedRightAfterARepeatedRenewalIsReplacedAtOnce(t *testing
 		l := d.locker(t)
 		lease := holding(t, l)
 		time.Sleep(locktest.DefaultTTL / 4)
+
 		d.each((*memnode.Node).DropSilently)
 		for until := lease.Until(); lease.Until().Equal(until); time.Sleep(10 * time.Millisecond) {
 			require.NoError(t, lease.Err())
 		}
+
 		time.Sleep(100 * time.Millisecond)
 		d.each((*memnode.Node).DropSilently)
 		_, err := l.TryAcquire(t.Context(), "x")
@@ -265,6 +279,7 @@ func TestANodeThatHangsForLongCostsFewGoroutines(t *testing.T) {
 		l := d.locker(t)
 		pairTimes(t, l, "x")
 		before := runtime.NumGoroutine()
+
 		d.each((*memnode.Node).Hang)
 		const calls = 300
 		for range calls {
@@ -274,6 +289,7 @@ func TestANodeThatHangsForLongCostsFewGoroutines(t *testing.T) {
 		}
 		synctest.Wait()
 		require.Less(t, runtime.NumGoroutine(), before+calls, "a Cluster has two for each bucket that is dialling, but no call may leave one behind")
+
 		d.each((*memnode.Node).Resume)
 		time.Sleep(time.Second)
 		pairTimes(t, l, "x")
@@ -287,9 +303,11 @@ func TestARenewalThatWaitsForOneNodeAsksAnotherAgain(t *testing.T) {
 		lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog))
 		synctest.Wait()
 		until := lease.Until()
+
 		mems[0].Hang()
 		mems[1].Refuse(backend.Extend, errors.New("BUSY a script runs"))
 		time.Sleep(locktest.DefaultTTL / 2)
+
 		mems[1].Refuse(backend.Extend, nil)
 		time.Sleep(locktest.DefaultTTL / 20)
 		require.True(t, lease.Until().After(until))
@@ -311,11 +329,13 @@ func TestASlowNodeIsDownOnceAndGetsNoAcquires(t *testing.T) {
 		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrNoQuorum)
 		require.Zero(t, time.Since(began))
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum, "the delete is sent, but answered late")
+
 		before, _ := d.mems[0].Connections()
 		for range 200 {
 			d.requireNoLocks(t)
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != node.Endpoint {
 			require.LessOrEqual(t, after-before, 10, "one try for a quicker connection in 2 s")
 		}
@@ -330,6 +350,7 @@ func TestABusyConnectionThatAloneIsSlowIsReplaced(t *testing.T) {
 		d.slowDown(40 * time.Millisecond)
 		l := d.locker(t)
 		leases := holdingMany(t, l, 50)
+
 		d.each(func(m *memnode.Node) { m.DelayOpen(270 * time.Millisecond) })
 		time.Sleep(5 * time.Second)
 		pairTimes(t, l, "x")
