@@ -54,12 +54,14 @@ func TestEndpointLeavesTheOldMaster(t *testing.T) {
 				p := locktest.NewPromotion(t)
 				held, err := p.A.Acquire(t.Context(), "x")
 				require.NoError(t, err)
+
 				p.Promote()
 				p.Two.Lead(p.Heir)
 				p.One.Lead(nil)
 				if leads {
 					p.One.Lead(p.Heir)
 				}
+
 				start := time.Now()
 				<-held.Context().Done()
 				require.Less(t, time.Since(start), node.DeposedFor)
@@ -143,20 +145,25 @@ func TestEndpointBesideClientsThatListAMaster(t *testing.T) {
 	})
 }
 
-// Who sealed the successor knows of it, also if it has never voted there.
-func TestEndpointRemembersWhatItSealed(t *testing.T) {
+// A client that sealed the successor knows of it, also if it has never voted there.
+func TestEndpoint_ClientThatSealedTheSuccessorRefusesTheOldMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
+
+		// A seals the successor, but gets no vote there.
 		p.Promote()
 		p.One.Lead(p.Heir)
 		p.Old.Reset()
 		_, err := p.A.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
+
 		time.Sleep(time.Second)
 		p.Two.Lead(p.Heir)
 		held, err := p.B.Acquire(t.Context(), "x")
 		require.NoError(t, err)
+
+		// A's address leads back to the old master, which must not count while B holds the lock.
 		p.One.Lead(p.Old)
 		p.Heir.Reset()
 		_, err = p.A.TryAcquire(t.Context(), "x")
@@ -201,10 +208,10 @@ func pairOf(t *testing.T, args ...string) (master, replica *redisproc.Server, be
 	return master, replica, between
 }
 
-// TestEndpointIsCutInTwo: the zone of the old primary is cut off with its clients, for whom
+// TestEndpoint_PartitionMakesNoSecondHolder: the zone of the old primary is cut off with its clients, for whom
 // the endpoint goes on leading there, and nothing but the silence of its replica tells. The
 // other zone goes on with the promoted one.
-func TestEndpointIsCutInTwo(t *testing.T) {
+func TestEndpoint_PartitionMakesNoSecondHolder(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()
 	primary, replica, between := pairOf(t)
@@ -230,10 +237,10 @@ func TestEndpointIsCutInTwo(t *testing.T) {
 	l.stop()
 }
 
-// TestMinReplicasBindsScripts: Redis before 6.2.7 takes what scripts write although
+// TestMinReplicas_AlsoRefusesScriptedWrites: Redis before 6.2.7 takes what scripts write although
 // min-replicas-to-write is not met. Then an acquire with a label, which is a script, is no vote,
 // nor is an extend.
-func TestMinReplicasBindsScripts(t *testing.T) {
+func TestMinReplicas_AlsoRefusesScriptedWrites(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	master, replica, _ := pairOf(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "1")
@@ -260,17 +267,20 @@ func TestEndpointFailsOverByHand(t *testing.T) {
 	primary, replica, _ := pairOf(t)
 	var way led
 	way.lead(primary)
+
 	l := locktest.OverRealGroup(t, []redlock.Node{way.node()})
 	require.NoError(t, l.Init(t.Context()))
 	held, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
 	pause(2 * node.ConfirmEvery) // the spare connection is there by then
 	require.Eventually(t, func() bool { return redistest.Admin(t, replica).Exists(context.Background(), "lock:x").Val() == 1 }, 5*time.Second, 10*time.Millisecond)
+
 	host, port, err := net.SplitHostPort(replica.Addr())
 	require.NoError(t, err)
 	require.NoError(t, redistest.Admin(t, replica).Do(t.Context(), "replicaof", "no", "one").Err())
 	require.NoError(t, redistest.Admin(t, primary).Do(t.Context(), "replicaof", host, port).Err())
 	way.lead(replica)
+
 	pause(12 * time.Second) // longer than the TTL: it was renewed on the promoted one
 	require.NoError(t, held.Err())
 	require.NoError(t, held.Release(t.Context()))

@@ -69,6 +69,7 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 				l, nodes := redlocktest.NewLocker(t, 3, logged)
 				locksAtOnce(t, l)
 				synctest.Wait()
+
 				if c.newClient {
 					require.NoError(t, l.Close())
 				}
@@ -78,6 +79,8 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 				if c.newClient {
 					l = nodes.NewLocker(t, logged)
 				}
+
+				// Neither Check, nor the error of any call, nor the log gives the unsafe advice.
 				require.NotRegexp(t, unsafeAdvice, fmt.Sprint(l.Check(t.Context())))
 				for _, wait := range []time.Duration{0, 0, 2 * time.Second} {
 					text := quarantineError(t, l, redlock.WithWait(wait)).Error()
@@ -85,6 +88,7 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 					require.NotRegexp(t, unsafeAdvice, text)
 				}
 				require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error(), "a later client")
+
 				synctest.Wait()
 				require.Contains(t, log.String(), c.says)
 				require.NotRegexp(t, unsafeAdvice, log.String())
@@ -94,7 +98,7 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 }
 
 // Two nodes look new, but the third has a seal from before its promotion, or may have one and does not answer.
-func TestAnotherNodeKeepsTheTestModeOutOfTheAdvice(t *testing.T) {
+func TestQuarantineAdvice_OmitsTheTestModeUnlessAllNodesAreNew(t *testing.T) {
 	for _, fault := range []func(*redlocktest.Node){(*redlocktest.Node).Kill, func(n *redlocktest.Node) { n.Demote(); n.Promote() }} {
 		synctest.Test(t, func(t *testing.T) {
 			l, nodes := redlocktest.NewLocker(t, 3)
@@ -133,9 +137,11 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 				first := nodes.NewLocker(t, locktest.NoLog)
 				c.before(t, first, nodes.At(0))
 				require.NoError(t, first.Close())
+
 				var log strings.Builder
 				l := nodes.NewLocker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 				require.NoError(t, l.Init(t.Context()))
+
 				synctest.Wait()
 				require.Equal(t, c.warns, strings.Contains(log.String(), "Init does not end a quarantine"), log.String())
 			})
@@ -180,6 +186,7 @@ func TestAnErrorOfAWholeClusterIsGivenOnce(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 		f.Mems[0].Flush()
 		f.Mems[1].Flush()
+
 		err := l.Init(t.Context())
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.Equal(t, 1, strings.Count(err.Error(), "has lost its data"), err)

@@ -168,7 +168,7 @@ func TestAnUnknownAuthorityIsErrTLS(t *testing.T) {
 }
 
 // A kind is matched only together with ErrConfig, so a program never blames its settings for a holder or an outage.
-func TestAMinorityGivesACallNoKind(t *testing.T) {
+func TestConfigErrorKinds_OfAMinorityDoNotMatchTheCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[0].RefuseAll(errors.New("NOAUTH Authentication required"))
@@ -192,7 +192,7 @@ func TestAMinorityGivesACallNoKind(t *testing.T) {
 	})
 }
 
-func TestACallHasTheKindsOfAllItsNodes(t *testing.T) {
+func TestConfigErrorKinds_OfAllNodesMatchTheCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[0].RefuseAll(errors.New("NOAUTH Authentication required"))

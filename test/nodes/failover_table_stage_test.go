@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// This file has the deployments and the events of table_test.go.
+// This file has the deployments and the events of failover_table_test.go.
 
 // tableEvent is what happens to a master. docs/design/failovers.md describes each.
 type tableEvent string
@@ -90,16 +90,20 @@ func stageAddress(t *testing.T, event tableEvent, scheme string) tableStage {
 	case onEmptyFromLone:
 		replicas = nil
 	}
+
+	// Replication passes through network, which a partition cuts. Clients dial address, which the event moves to next.
 	network := proxyBefore(t, old.Addr())
 	address := proxyBefore(t, network.Addr())
 	for _, r := range replicas {
 		tellServer(t, r, "replicaof "+hostAndPort(network.Addr()))
 	}
 	awaitReplication(t, old, "state=online", len(replicas))
+
 	holderAddr := address.Addr()
 	if event == onCutOff || event == onCutOffGuarded {
 		holderAddr = old.Addr()
 	}
+
 	return tableStage{scheme + address.Addr(), scheme + holderAddr, func() {
 		defer address.MoveTo(next.Addr())
 		switch event {
@@ -122,6 +126,8 @@ func stageAddress(t *testing.T, event tableEvent, scheme string) tableStage {
 // stageSentinel is a master with two replicas and three sentinels.
 func stageSentinel(t *testing.T, event tableEvent) tableStage {
 	var network *faultproxy.Proxy
+
+	// Only the first server, the master, is behind the proxy.
 	g, err := redisproc.StartGroupBehind(t.Context(), "main", 2, 3, func(server string) (string, error) {
 		if network != nil {
 			return server, nil
@@ -131,10 +137,12 @@ func stageSentinel(t *testing.T, event tableEvent) tableStage {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, g.Close()) })
+
 	for _, s := range g.Sentinels { // back to Redis' defaults, but a split election is not to take six minutes
 		tellServer(t, s, "sentinel set main down-after-milliseconds 30000 failover-timeout 15000")
 		tellServer(t, s, "sentinel debug info-period 10000 publish-period 2000 ask-period 1000")
 	}
+
 	url := "redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/main"
 	return tableStage{url, url, func() {
 		switch event {
@@ -153,6 +161,7 @@ func stageSentinel(t *testing.T, event tableEvent) tableStage {
 				}
 			}
 		}
+
 		require.Eventually(t, func() bool {
 			named, err := g.Named(t.Context(), 0)
 			return err == nil && named != g.Master.Known()
@@ -166,6 +175,7 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 	for _, s := range c.Servers() {
 		tellServer(t, s, "config set cluster-node-timeout 15000") // Redis' default, with which joining takes longer
 	}
+
 	swap := func(ofFirst, ofSecond []int) {
 		for from, slots := range [][]int{ofFirst, ofSecond} {
 			for _, slot := range slots {
@@ -174,6 +184,7 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 			require.NoError(t, c.Settled(t.Context()))
 		}
 	}
+
 	url := "redis+cluster://" + strings.Join(c.Addrs(), ",")
 	return tableStage{url, url, func() {
 		switch event {
@@ -195,6 +206,7 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 			swap(slots[0], slots[1])
 			return
 		}
+
 		awaitReplication(t, c.Replicas[0][0], "role:master", 1)
 	}}
 }

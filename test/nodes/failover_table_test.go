@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os/exec"
 	"slices"
@@ -215,6 +216,7 @@ func (s *tenures) start(t *testing.T, process, program, url, verb string, locks 
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
+
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -224,6 +226,7 @@ func (s *tenures) start(t *testing.T, process, program, url, verb string, locks 
 		}
 		assert.Error(t, t.Context().Err(), "the %s has ended early", process)
 	})
+
 	t.Cleanup(func() {
 		reading.Wait()
 		_ = cmd.Wait() // the test's context has killed it
@@ -294,12 +297,12 @@ func longestGap(sorted []tenure, since time.Time) (longest time.Duration) {
 	return longest
 }
 
-func TestTheTablesJudgeRejectsBadInput(t *testing.T) {
+func TestTenureCheckerRejectsBadInput(t *testing.T) {
 	seen := &tenures{all: map[tenureID]tenure{}}
 	for _, line := range []string{"held x 10 20", "held y 15 90", "lost x 10 50", "held x 43 90"} {
 		require.NoError(t, seen.add("holder", line))
 	}
-	require.Error(t, seen.add("holder", "held x"))
+	require.ErrorIs(t, seen.add("holder", "held x"), io.EOF)
 	overlap, lasts := longestOverlap(seen.of(""))
 	require.Equal(t, 7*time.Nanosecond, overlap)
 	require.False(t, lasts)

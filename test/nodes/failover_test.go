@@ -14,7 +14,7 @@ import (
 )
 
 // A lease that is too short to outlast the old master's confirmations is renewed as soon as that master has stepped down.
-func TestALeaseAwaitsTheOldMastersWord(t *testing.T) {
+func TestShortLease_IsRenewedOnceTheOldMasterStepsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newDuos(1)[0]
 		l := duos{p}.client(t, redlock.WithMaxTTL(6*time.Second), redlock.WithTTL(6*time.Second))
@@ -22,12 +22,14 @@ func TestALeaseAwaitsTheOldMastersWord(t *testing.T) {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(2500 * time.Millisecond) // it is renewed every 2 s
+
 		p.Mems[1].Restore(p.copied())
 		p.Mems[1].Promote()
 		p.Names(1, 2)
 		before := lease.Until()
 		time.Sleep(2 * time.Second)
 		require.Equal(t, before, lease.Until())
+
 		p.Mems[0].Demote()
 		time.Sleep(3*node.SentinelEvery + 100*time.Millisecond) // one was asked just before, the next asks, and the one after counts
 		require.Greater(t, lease.Until(), before)
@@ -35,7 +37,7 @@ func TestALeaseAwaitsTheOldMastersWord(t *testing.T) {
 	})
 }
 
-// The longer quarantine is written on the node, and told to who waits.
+// The longer quarantine is written on the node, and callers are refused until it ends.
 func TestLagLengthensTheQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
@@ -47,6 +49,8 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { _ = l.Close() }()
 		require.NoError(t, l.Init(t.Context()))
+
+		// A server that has lost its data gets the longer quarantine.
 		mems[0].Forget()
 		_, _ = l.TryAcquire(t.Context(), "x")
 		synctest.Wait()
@@ -54,10 +58,14 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		_, ttl, ok := mems[0].Get("redlock:quarantine:lock:")
 		require.True(t, ok)
 		require.InDelta(t, (seal.Quarantine(time.Second) + node.DeposedFor - time.Second).Seconds(), ttl.Seconds(), 0.1)
+
+		// So does a server that Reseal closes.
 		require.NoError(t, l.Reseal(t.Context()))
 		_, ttl, ok = mems[1].Get("redlock:quarantine:lock:")
 		require.True(t, ok)
 		require.Equal(t, seal.Quarantine(time.Second)+node.DeposedFor, ttl)
+
+		// The lock is refused until that quarantine ends.
 		time.Sleep(ttl - time.Millisecond)
 		_, err = l.TryAcquire(t.Context(), "y")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
@@ -79,10 +87,12 @@ func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
 			require.NoError(t, l.Init(t.Context()))
 			held, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
+
 			time.Sleep(age)
 			mems[1].TakeOver(mems[0].Snapshot())
 			unreplicated, err := l.Acquire(t.Context(), "z")
 			require.NoError(t, err)
+
 			time.Sleep(2 * time.Second)
 			group.Names(1, 2).Now()
 			time.Sleep(seal.Quarantine(ttl) + node.DeposedFor + ttl)

@@ -30,6 +30,7 @@ func TestSeveralInitsAtOnceSucceed(t *testing.T) {
 			for _, m := range mems {
 				m.Delay(time.Duration(rnd.IntN(20)) * time.Millisecond)
 			}
+
 			var hosts sync.WaitGroup
 			for i := range 12 {
 				l, late := locktest.OverMem(t, mems), time.Duration(rnd.IntN(30))*time.Millisecond
@@ -44,13 +45,14 @@ func TestSeveralInitsAtOnceSucceed(t *testing.T) {
 	}
 }
 
-// A node that has no seal while others have one is given time for another Init, not trust.
-func TestInitWaitsForNobodyElseInVain(t *testing.T) {
+// If only some nodes have a seal, Init waits a moment for another Init to seal the rest, and then fails.
+func TestInit_WaitsOnlyBrieflyForAConcurrentInit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l := locktest.OverMem(t, mems)
 		require.NoError(t, l.Init(t.Context()))
 		mems[1].Forget()
+
 		begin := time.Now()
 		require.ErrorIs(t, locktest.OverMem(t, mems).Init(t.Context()), redlock.ErrQuarantined)
 		require.Less(t, time.Since(begin), change.ConcurrentInitWait+100*time.Millisecond)
@@ -72,18 +74,22 @@ func TestInitAsksASlowNodeAgain(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				l := locktest.OverMem(t, mems, redlock.WithNodeTimeout(c.timeout), redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
+
 				mems[2].Hang()
 				stop := time.AfterFunc(c.hangs, mems[2].Resume).Stop
 				defer stop()
+
 				begin := time.Now()
 				err := l.Init(t.Context())
 				if !c.fails {
 					require.NoError(t, err)
 					return
 				}
+
 				require.ErrorAs(t, err, new(*redlock.QuorumError))
 				require.ErrorContains(t, err, "needs every node to answer")
 				require.LessOrEqual(t, time.Since(begin), nodeset.RetryFor+2*2*c.timeout, "the patience, and a try before and after it")
+
 				for _, m := range mems {
 					seal, _, _ := m.Get(locktest.NodesOf(l).Deployment.SealKey)
 					require.Empty(t, seal, "%s was sealed", m)
@@ -112,6 +118,7 @@ func TestInitWarnsOfAServerThatHasJustStarted(t *testing.T) {
 		opts   []redlock.Option
 		warns  bool
 	}{
+		// The quarantine of the default max TTL is 12.1 s.
 		"within the quarantine": {12 * time.Second, nil, true},
 		"after it":              {13 * time.Second, nil, false},
 		"within a longer one":   {time.Minute, []redlock.Option{redlock.WithMaxTTL(time.Minute)}, true},
@@ -122,6 +129,7 @@ func TestInitWarnsOfAServerThatHasJustStarted(t *testing.T) {
 			mems[1].Kill()
 			mems[1].Start()
 			time.Sleep(c.uptime)
+
 			logOfInit := func() string {
 				var log bytes.Buffer
 				l, err := redlock.New(locktest.NodesAt(mems, 0, 1, 2), append(c.opts, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
@@ -130,6 +138,7 @@ func TestInitWarnsOfAServerThatHasJustStarted(t *testing.T) {
 				require.NoError(t, l.Close())
 				return log.String()
 			}
+
 			if c.warns {
 				require.Regexp(t, `has just started.* nodes=\[mem1\] `, logOfInit(), "%s: the others know that they are new", name)
 			}

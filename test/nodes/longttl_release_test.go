@@ -68,7 +68,7 @@ func TestLongRelease_IsRepeatedAfterEveryRestart(t *testing.T) {
 		for range 2 {
 			time.Sleep(time.Minute)
 			s.each(func(n *memnode.Node) { restartFrom(n, saved[n]) })
-			require.NotEmpty(s, locksOn(s.mems...))
+			require.NotEmpty(s, locksOn(s.mems...), "the restart brings the key back")
 			time.Sleep(3 * time.Second)
 			require.Empty(s, locksOn(s.mems...))
 		}
@@ -101,10 +101,12 @@ func TestLongRelease_OnlyTheLatestAreRemembered(t *testing.T) {
 			leases[i] = holdForLong(t, l, fmt.Sprint("x", i))
 		}
 		saved := mems[0].Snapshot()
+
 		for _, lease := range leases {
 			require.NoError(t, lease.Release(t.Context()))
 		}
 		time.Sleep(time.Minute)
+
 		restartFrom(mems[0], saved)
 		time.Sleep(2 * time.Second)
 		require.Equal(t, []string{"lock:x0"}, locksOn(mems[0]))
@@ -113,7 +115,7 @@ func TestLongRelease_OnlyTheLatestAreRemembered(t *testing.T) {
 
 func TestShutdown_WaitsForLongDeletesThatCouldBlock(t *testing.T) {
 	const maxTTL = 10 * time.Second
-	faults := map[string][2]func(*memnode.Node){
+	faults := map[string]struct{ begin, end func(*memnode.Node) }{
 		"down": {(*memnode.Node).Kill, (*memnode.Node).Start},
 		"hung": {(*memnode.Node).Hang, (*memnode.Node).Resume},
 		"busy": {
@@ -121,6 +123,7 @@ func TestShutdown_WaitsForLongDeletesThatCouldBlock(t *testing.T) {
 			func(n *memnode.Node) { n.Refuse(backend.Release, nil) },
 		},
 	}
+
 	for name, fault := range faults {
 		for _, c := range []struct {
 			nodes, failed        int
@@ -139,17 +142,19 @@ func TestShutdown_WaitsForLongDeletesThatCouldBlock(t *testing.T) {
 					mems := locktest.InitialisedNodes(t, c.nodes)
 					l := locktest.OverMem(t, mems, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 					lease := holdForLong(t, l, "x")
+
 					for _, n := range mems[:c.failed] {
-						fault[0](n)
-						defer time.AfterFunc(c.lasts, func() { fault[1](n) }).Stop()
+						fault.begin(n)
+						defer time.AfterFunc(c.lasts, func() { fault.end(n) }).Stop()
 					}
 					_ = lease.Release(t.Context())
+
 					ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 					defer cancel()
 					require.InDelta(t, c.wanted, shutDown(ctx, t, l), float64(1100*time.Millisecond))
 					require.Equal(t, c.staysLocked, strings.Contains(log.String(), "Locker.Break"), log.String())
 					if c.lasts < maxTTL {
-						require.Less(t, len(locksOn(mems...)), (c.nodes+1)/2)
+						require.Less(t, len(locksOn(mems...)), (c.nodes+1)/2, "no majority has the key")
 					}
 				})
 			})
@@ -232,6 +237,7 @@ func TestShutdown_AsksTheSentinelsAfterALongRelease(t *testing.T) {
 				require.NoError(t, l.Init(t.Context()))
 				require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
 				time.Sleep(2*time.Second + c.rest)
+
 				c.sentinels(g)
 				before := g.Asked()
 				require.InDelta(t, c.takes, shutDown(t.Context(), t, l), float64(100*time.Millisecond))
@@ -275,6 +281,7 @@ func TestABusyLongLockIsNeverBlockedByFailovers(t *testing.T) {
 		return locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently, redlock.WithMaxTTL(briefMaxTTL), redlock.WithTTL(longTTL))
 	}
 	require.NoError(t, open().Init(t.Context()))
+
 	running, stop := context.WithCancel(t.Context())
 	grants := make(chan struct{})
 	var callers sync.WaitGroup
@@ -295,6 +302,7 @@ func TestABusyLongLockIsNeverBlockedByFailovers(t *testing.T) {
 			}
 		})
 	}
+
 	awaitGrants := func(after string) {
 		for range 5 {
 			select {
@@ -304,6 +312,7 @@ func TestABusyLongLockIsNeverBlockedByFailovers(t *testing.T) {
 			}
 		}
 	}
+
 	awaitGrants("at the start")
 	for i := range 10 {
 		began := time.Now()

@@ -58,6 +58,8 @@ func TestALongLeaseHasOneHolderThroughARollingRestart(t *testing.T) {
 	opts := []redlock.Option{redlock.WithMaxTTL(maxTTL), redlock.WithNodeTimeout(timeout), locktest.NoLog}
 	holder, rival := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
 	require.NoError(t, holder.Init(t.Context()))
+
+	// The holder has a lease of each kind, and the rival waits for both locks.
 	var leases []*redlock.Lease
 	granted := make(chan error, 2)
 	for name, renewal := range map[string]redlock.LockOption{"renewed": redlock.WithRenewal(), "refreshed": redlock.WithoutRenewal()} {
@@ -70,12 +72,14 @@ func TestALongLeaseHasOneHolderThroughARollingRestart(t *testing.T) {
 			granted <- err
 		}()
 	}
+
 	for i, s := range servers {
 		require.NoError(t, s.Restart(t.Context(), true))
 		require.Never(t, func() bool { return len(granted) > 0 }, seal.Quarantine(cmp.Or(maxTTL, 10*time.Second)), 100*time.Millisecond)
 		require.Eventually(t, func() bool { return holder.Health(t.Context()).Nodes[i].Err == nil }, 30*time.Second, 100*time.Millisecond)
 	}
 	require.Empty(t, granted)
+
 	for _, lease := range leases {
 		awaitLongKey(t, lease, servers...)
 		require.NoError(t, lease.Release(t.Context()))
@@ -117,10 +121,12 @@ func TestAChangeEndsALongLease(t *testing.T) {
 				_, err := next.Acquire(t.Context(), name, redlock.WithWait(wait))
 				return err
 			}
+
 			require.NoError(t, acquire("free", time.Minute))
 			require.ErrorIs(t, held.Err(), redlock.ErrLost)
 			require.ErrorIs(t, acquire("held", time.Second), redlock.ErrHeld)
 			require.ErrorIs(t, acquire("left", 0), redlock.ErrHeld)
+
 			require.ErrorIs(t, held.Release(t.Context()), redlock.ErrLost)
 			require.NoError(t, acquire("held", 10*time.Second))
 			require.NoError(t, next.Break(t.Context(), "left", left.Token()))

@@ -61,7 +61,7 @@ func strangers(t *testing.T, nodes []redlock.Node, opts ...redlock.Option) (name
 	return names
 }
 
-// Whose lists differ are told, both of them, within a minute, and Check says so with either list.
+// Two clients whose lists differ are both warned within a minute, and Check says so with either list.
 func TestListsThatDifferAreFound(t *testing.T) {
 	for name, c := range map[string]struct{ a, b, onlyA, onlyB []int }{
 		"in one of three":   {[]int{0, 1, 2}, []int{0, 1, 3}, []int{2}, []int{3}},
@@ -101,7 +101,7 @@ func TestListsThatDifferAreFound(t *testing.T) {
 }
 
 // A job that is over in a moment is seen beside one that lasts, by Check too.
-func TestShortJobsAreSeenOnOtherServers(t *testing.T) {
+func TestNodeLists_MismatchOfAShortJobIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(4)
 		a := newHost(t, "a", locktest.NodesAt(mems, 0, 1, 2))
@@ -230,17 +230,19 @@ var agreed = map[string]func(t *testing.T, mems []*memnode.Node, a, b *locktest.
 }
 
 // None of that is a reason to warn, nor for Check to object.
-func TestNoFalseAlarmOfOtherServers(t *testing.T) {
+func TestNodeLists_ThatAgreeCauseNoWarning(t *testing.T) {
 	for name, f := range agreed {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(5)
 				a, b := calm(t, "a", locktest.NodesAt(mems, 0, 1, 2)), calm(t, "b", locktest.NodesAt(mems, 0, 1, 2))
 				time.Sleep(25 * time.Second)
+
 				now := f(t, mems, a, b)
 				if now == nil {
 					now = locktest.NodesAt(mems, 0, 1, 2)
 				}
+
 				for range 20 {
 					time.Sleep(7 * time.Second)
 					require.Empty(t, strangers(t, now))
@@ -251,7 +253,7 @@ func TestNoFalseAlarmOfOtherServers(t *testing.T) {
 }
 
 // Of a group whose master moved a client may follow the old one for a while, as behind a cut.
-func TestFailoversAreNoOtherServers(t *testing.T) {
+func TestNodeLists_FailoverIsNoMismatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(4) // a group's master and its replica, and two masters
 		heeds, cut := locktest.NewFakeGroup(mems).Names(0, 1), locktest.NewFakeGroup(mems).Names(0, 1)
@@ -261,6 +263,7 @@ func TestFailoversAreNoOtherServers(t *testing.T) {
 		calm(t, "a", over(heeds))
 		calm(t, "b", over(cut))
 		time.Sleep(25 * time.Second)
+
 		mems[1].Restore(mems[0].Snapshot())
 		heeds.Names(1, 2)
 		for range 6 {
@@ -268,6 +271,7 @@ func TestFailoversAreNoOtherServers(t *testing.T) {
 			require.Empty(t, strangers(t, over(heeds)))
 			require.Empty(t, strangers(t, over(cut)))
 		}
+
 		cut.Names(1, 2)
 		mems[0].Demote()
 		time.Sleep(time.Minute)
@@ -275,40 +279,48 @@ func TestFailoversAreNoOtherServers(t *testing.T) {
 	})
 }
 
-// A Cluster is one thing, whoever of its masters has a bucket: beside it the masters of their own tell.
+// A Cluster counts as one server, whichever master has a bucket. The other nodes of a list show whether lists differ.
 func TestListsWithAClusterAreCompared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f, mems := locktest.NewFakeCluster(4, 3), locktest.MemNodes(7)[4:]
-		a := newHost(t, "a", append(f.Votes(1), locktest.NodesAt(mems, 0, 1)...))
-		calm(t, "b", append(f.Votes(1, 2, 1), locktest.NodesAt(mems, 1, 0)...))
-		time.Sleep(25 * time.Second)
-		f.Give(f.Those(0), 3, 9)
-		time.Sleep(time.Minute)
-		require.Empty(t, strangers(t, append(f.Votes(1, 3), locktest.NodesAt(mems, 0, 1)...)))
-		require.NoError(t, a.Close())
-		require.False(t, a.Warned())
+	t.Run("slots that move cause no warning", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f, mems := locktest.NewFakeCluster(4, 3), locktest.MemNodes(7)[4:]
+			a := newHost(t, "a", append(f.Votes(1), locktest.NodesAt(mems, 0, 1)...))
+			calm(t, "b", append(f.Votes(1, 2, 1), locktest.NodesAt(mems, 1, 0)...))
+			time.Sleep(25 * time.Second)
+			f.Give(f.Those(0), 3, 9)
+			time.Sleep(time.Minute)
+			require.Empty(t, strangers(t, append(f.Votes(1, 3), locktest.NodesAt(mems, 0, 1)...)))
+			require.NoError(t, a.Close())
+			require.False(t, a.Warned())
+		})
 	})
-	synctest.Test(t, func(t *testing.T) {
-		f, mems := locktest.NewFakeCluster(3, 3), locktest.MemNodes(7)[4:]
-		a := newHost(t, "a", append(f.Votes(1), locktest.NodesAt(mems, 0, 1)...))
-		b := newHost(t, "b", append(f.Votes(1), locktest.NodesAt(mems, 0, 2)...))
-		time.Sleep(time.Minute)
-		require.True(t, a.Warned())
-		require.True(t, b.Warned())
-		require.Equal(t, []string{"mem6"}, strangers(t, append(f.Votes(1), locktest.NodesAt(mems, 0, 2)...)))
+
+	t.Run("another server beside the Cluster is reported", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f, mems := locktest.NewFakeCluster(3, 3), locktest.MemNodes(7)[4:]
+			a := newHost(t, "a", append(f.Votes(1), locktest.NodesAt(mems, 0, 1)...))
+			b := newHost(t, "b", append(f.Votes(1), locktest.NodesAt(mems, 0, 2)...))
+			time.Sleep(time.Minute)
+			require.True(t, a.Warned())
+			require.True(t, b.Warned())
+			require.Equal(t, []string{"mem6"}, strangers(t, append(f.Votes(1), locktest.NodesAt(mems, 0, 2)...)))
+		})
 	})
-	synctest.Test(t, func(t *testing.T) { // whose votes are all in one Cluster share every one of them
-		f := locktest.NewFakeCluster(3, 3)
-		calm(t, "a", f.Votes(3))
-		time.Sleep(time.Minute)
-		for _, m := range f.Mems {
-			require.NotContains(t, strings.Join(m.Keys(), " "), backend.ListsPrefix)
-		}
+
+	t.Run("votes in one Cluster store no lists", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { // such clients share all their votes
+			f := locktest.NewFakeCluster(3, 3)
+			calm(t, "a", f.Votes(3))
+			time.Sleep(time.Minute)
+			for _, m := range f.Mems {
+				require.NotContains(t, strings.Join(m.Keys(), " "), backend.ListsPrefix)
+			}
+		})
 	})
 }
 
 // Where the user may not use the key nothing is worse than without it, and Check says what it cannot tell.
-func TestListsThatMayNotBeRead(t *testing.T) {
+func TestNodeLists_DeniedKeyFailsNoCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		for _, m := range mems {
@@ -326,7 +338,7 @@ func TestListsThatMayNotBeRead(t *testing.T) {
 }
 
 // Of a real group, too, the master that moved is no other server.
-func TestARealFailoverIsNoOtherList(t *testing.T) {
+func TestNodeLists_RealFailoverIsNoMismatch(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()
 	g, which := groupAndMasters(t)
@@ -373,7 +385,7 @@ func objects(t *testing.T, l *redlock.Locker) bool {
 	return false
 }
 
-func TestOneAddressManyServers(t *testing.T) {
+func TestSharedAddress_SeveralServersAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int64
 		h := newHost(t, "a", []redlock.Node{redlock.NodeOver(over(locktest.MemNodes(3)...))}, redlock.WithHooks(redlock.Hooks{OtherServers: func(e redlock.OtherServersEvent) {
@@ -387,7 +399,7 @@ func TestOneAddressManyServers(t *testing.T) {
 }
 
 // A server that restarts, or whose place another one takes, is one at a time.
-func TestOneServerAtATime(t *testing.T) {
+func TestSharedAddress_RestartOrReplacementIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		b := over(mems[0])
@@ -399,6 +411,7 @@ func TestOneServerAtATime(t *testing.T) {
 			time.Sleep(13 * time.Second)
 			require.False(t, objects(t, h.Locker))
 		}
+
 		mems[0].Kill()
 		successor := mems[1:]
 		b.mems.Store(&successor)
@@ -408,7 +421,7 @@ func TestOneServerAtATime(t *testing.T) {
 	})
 }
 
-func TestLocksInAnotherDatabaseAreTold(t *testing.T) {
+func TestCheck_ReportsASealInAnotherDatabase(t *testing.T) {
 	addr := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
 	for _, url := range []string{"redis://" + addr + "/0", "redis://" + addr + "/3"} {
 		nodes, err := redlock.ParseNodes(url)
@@ -417,6 +430,7 @@ func TestLocksInAnotherDatabaseAreTold(t *testing.T) {
 		require.NoError(t, err)
 		defer l.Close()
 		require.NoError(t, l.Init(t.Context()))
+
 		findings := ""
 		for _, r := range l.Check(context.Background()) {
 			require.True(t, r.OK)

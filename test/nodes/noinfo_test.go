@@ -23,6 +23,7 @@ func TestOnlyStrictModeNeedsINFO(t *testing.T) {
 		require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "allkeys", "allchannels", "+@all", "-@dangerous", "+cluster|nodes").Err()) // Redis 6 counts all of CLUSTER as dangerous
 		require.NoError(t, admin.Close())
 	}
+
 	for scheme, addr := range map[string]string{
 		"redis": s[0].Addr(), "redis+endpoint": s[1].Addr(), "redis+sentinel": g.Addrs()[0] + "/" + g.Name, "redis+cluster": c.Masters[0].Addr(),
 	} {
@@ -39,9 +40,12 @@ func TestOnlyStrictModeNeedsINFO(t *testing.T) {
 				require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 				require.NoError(t, l.Close())
 			}
+
+			// Strict mode refuses a user who may not run INFO. The test mode and best effort work for that user.
 			_, err := as("app:secret@").TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrConfig)
 			require.ErrorContains(t, err, "NOPERM")
+
 			works(as("app:secret@", redlock.WithUnsafeTestMode()))
 			require.NoError(t, as("", redlock.WithBestEffort()).Init(t.Context()), "by an operator, who sees the replication ID")
 			works(as("app:secret@", redlock.WithBestEffort()))

@@ -248,6 +248,7 @@ func TestIdleLockersCost(t *testing.T) {
 	if *probingLockers == 0 {
 		t.Skip("a measurement: run it with -lockers 1000")
 	}
+
 	s := redistest.Start(t, 1, redisproc.Options{AppendOnly: true})[0]
 	locktest.OverServers(t, []*redisproc.Server{s}, silently)
 	for i := range *probingLockers {
@@ -255,6 +256,7 @@ func TestIdleLockersCost(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), fmt.Sprint(i), func(context.Context) error { return nil }))
 	}
 	time.Sleep(10 * time.Second)
+
 	restartCleanly(t, s)
 	admin, began := redistest.Admin(t, s), time.Now()
 	for _, at := range []time.Duration{0, time.Second, 5 * time.Second, 20 * time.Second, time.Minute} {

@@ -120,7 +120,7 @@ func TestPacing_ARefusedUndoStaysAheadOfItsRelease(t *testing.T) {
 
 			mems[0].Delay(5 * time.Millisecond)
 			mems[0].LackReplicas()
-			require.Error(t, lease.Unmark(t.Context()))
+			require.ErrorIs(t, lease.Unmark(t.Context()), redlock.ErrNoQuorum)
 			for _, lease := range append([]*redlock.Lease{lease}, others...) {
 				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 			}

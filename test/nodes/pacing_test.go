@@ -24,7 +24,7 @@ import (
 )
 
 // This file has the rules of pacing that a rate does not show: who still gets an answer at once, and when retries happen.
-// budget_test.go bounds the rates, and survival_test.go what an outage costs.
+// budget_test.go bounds the rates, and pacing_survival_test.go what an outage costs.
 
 // failBusily makes 50 calls a second for d, which all fail.
 func failBusily(t *testing.T, l *redlock.Locker, d time.Duration) {

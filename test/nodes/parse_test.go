@@ -87,6 +87,7 @@ func TestClusterRefusesBadArguments(t *testing.T) {
 		_, err := redlock.New(nodes)
 		require.ErrorIs(t, err, redlock.ErrConfig, what)
 	}
+
 	o := opt("h1:1")
 	nodes := redlock.Cluster(o, 3)
 	o.Addrs[0] = "changed:1"
@@ -108,8 +109,10 @@ func TestAConnectionStringIsNoHost(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrConfig, "%q", list)
 		require.NotContains(t, err.Error(), "S3cret", "%q", list)
 	}
+
 	_, err := redlock.ParseNodes(strings.Split(portal, ",")...)
 	require.ErrorContains(t, err, "rediss://:KEY@host:port")
+
 	for _, node := range []redlock.Node{
 		redlock.Master(&redis.Options{Addr: portal}),
 		redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"password=S3cret:1"}}),
@@ -121,7 +124,7 @@ func TestAConnectionStringIsNoHost(t *testing.T) {
 	}
 }
 
-func TestWhatMayStandInAHost(t *testing.T) {
+func TestParseNodes_AcceptsOnlyValidHosts(t *testing.T) {
 	for _, host := range []string{"redis1", "redis_1.svc.cluster.local", "10.0.0.1", "[::1]", "[fe80::1%25eth0]", "rédis.example", "xn--rdis-9oa.example"} {
 		_, err := redlock.ParseNodes(host + ":6379")
 		require.NoError(t, err, host)
@@ -152,39 +155,55 @@ func newError(nodes ...redlock.Node) error {
 	return l.Close()
 }
 
-func TestOneRuleForAddresses(t *testing.T) {
-	for addr, means := range map[string]string{
-		"h:7000": "h:7000", ":7000": "localhost:7000", "[::1]:7000": "[::1]:7000", "h": "h:PORT", "h:": "h:PORT", "[::1]": "[::1]:PORT",
-	} {
-		for _, nodes := range inOptions(addr) {
-			for _, node := range nodes {
-				require.NoError(t, newError(node), addr)
+func TestAddresses_ParseAlikeForEveryKindOfNode(t *testing.T) {
+	t.Run("a missing host or port has a default", func(t *testing.T) {
+		for addr, means := range map[string]string{
+			"h:7000": "h:7000", ":7000": "localhost:7000", "[::1]:7000": "[::1]:7000", "h": "h:PORT", "h:": "h:PORT", "[::1]": "[::1]:PORT",
+		} {
+			for _, nodes := range inOptions(addr) {
+				for _, node := range nodes {
+					require.NoError(t, newError(node), addr)
+				}
+			}
+			for form, port := range map[string]string{
+				"%s": "6379", "redis://%s": "6379", "endpoint://%s": "6379", "cluster://%s": "6379", "sentinel://%s/m": "26379",
+			} {
+				nodes, err := redlock.ParseNodes(strings.Replace(form, "%s", addr, 1))
+				require.NoError(t, err, "%s as %s", addr, form)
+				require.Contains(t, nodes[0].String(), strings.Replace(means, "PORT", port, 1))
 			}
 		}
-		for form, port := range map[string]string{"%s": "6379", "redis://%s": "6379", "endpoint://%s": "6379", "cluster://%s": "6379", "sentinel://%s/m": "26379"} {
-			nodes, err := redlock.ParseNodes(strings.Replace(form, "%s", addr, 1))
-			require.NoError(t, err, "%s as %s", addr, form)
-			require.Contains(t, nodes[0].String(), strings.Replace(means, "PORT", port, 1))
-		}
-	}
-	for _, addr := range []string{" h:7000", "a:b:c", "password=S3cret", "redis://:S3cret@h:7000"} {
-		for _, nodes := range inOptions(addr) {
-			for _, node := range nodes {
-				err := newError(node)
-				require.ErrorIs(t, err, redlock.ErrConfig, addr)
-				require.NotContains(t, err.Error(), "S3cret")
+	})
+
+	t.Run("a malformed address is refused without its password", func(t *testing.T) {
+		for _, addr := range []string{" h:7000", "a:b:c", "password=S3cret", "redis://:S3cret@h:7000"} {
+			for _, nodes := range inOptions(addr) {
+				for _, node := range nodes {
+					err := newError(node)
+					require.ErrorIs(t, err, redlock.ErrConfig, addr)
+					require.NotContains(t, err.Error(), "S3cret")
+				}
 			}
 		}
-	}
-	for port, nodes := range inOptions("::1") {
-		require.Contains(t, nodes[len(nodes)-1].String(), "[::1]:"+port)
-	}
-	opt, _ := redlock.Master(&redis.Options{Addr: "h"}).Options()
-	require.Equal(t, "h:6379", opt.Addr)
-	nodes, err := redlock.ParseNodes("rediss://:7000")
-	require.NoError(t, err)
-	opt, _ = nodes[0].Options()
-	require.Equal(t, "localhost", opt.TLSConfig.ServerName)
+	})
+
+	t.Run("an IPv6 address in options needs no brackets", func(t *testing.T) {
+		for port, nodes := range inOptions("::1") {
+			require.Contains(t, nodes[len(nodes)-1].String(), "[::1]:"+port)
+		}
+	})
+
+	t.Run("the options have the default port", func(t *testing.T) {
+		opt, _ := redlock.Master(&redis.Options{Addr: "h"}).Options()
+		require.Equal(t, "h:6379", opt.Addr)
+	})
+
+	t.Run("TLS expects localhost for a port alone", func(t *testing.T) {
+		nodes, err := redlock.ParseNodes("rediss://:7000")
+		require.NoError(t, err)
+		opt, _ := nodes[0].Options()
+		require.Equal(t, "localhost", opt.TLSConfig.ServerName)
+	})
 }
 
 // Shard hashes the names of nodes, and changes of the nodes store them.
@@ -199,7 +218,7 @@ func TestAddressesInOptionsKeepTheirNames(t *testing.T) {
 	require.Equal(t, "redis+sentinel://:7000,h:7000 ,h:redis/m", redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: seeds}).String())
 }
 
-func TestThisMachineIsListedOnce(t *testing.T) {
+func TestAddresses_PortAloneDuplicatesLocalhost(t *testing.T) {
 	err := newError(redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{":26379", "localhost"}}))
 	require.ErrorContains(t, err, "twice")
 	_, err = redlock.ParseNodes("redis+cluster://:6379,localhost")
@@ -209,14 +228,14 @@ func TestThisMachineIsListedOnce(t *testing.T) {
 	require.ErrorContains(t, newError(nodes...), "twice")
 }
 
-func TestAPortAloneInAList(t *testing.T) {
+func TestSplit_TakesAPortAloneForANode(t *testing.T) {
 	require.Equal(t, []string{"redis://:7000", ":7001", ":7002/1"}, config.Split("redis://:7000,:7001,:7002/1"))
 	require.Len(t, config.Split("redis://:a,:7001,b@h"), 1, "a password")
 	require.Len(t, config.Split("redis+sentinel://:7000,:7001/m"), 1)
 }
 
-// Waiting does not make a Redis of what is none.
-func TestWhatIsNoRedisIsRefusedAtOnce(t *testing.T) {
+// Waiting does not help against a server that only imitates Redis, so the error is ErrConfig.
+func TestExplain_ImitationOfRedisIsErrConfig(t *testing.T) {
 	err := diag.Explain(errors.New("ERR section (server) is not supported"))
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.ErrorContains(t, err, "redlocktest.NewLocker")
@@ -288,12 +307,14 @@ func TestEveryFieldOfTheOptions(t *testing.T) {
 			if !f.IsExported() {
 				continue
 			}
+
 			known := slices.Contains(takenFields, f.Name) || slices.Contains(leftFields, f.Name)
 			refused := slices.Contains(refusedFields, f.Name)
 			require.True(t, known || refused, "%v.%s is new: does a node need it?", kind, f.Name)
 			if of.node == nil || slices.Contains(takenFields, f.Name) {
 				continue
 			}
+
 			o := reflect.New(kind)
 			o.Elem().Set(reflect.ValueOf(of.options))
 			o.Elem().Field(i).Set(odd(t, f.Type))
@@ -306,7 +327,7 @@ func TestEveryFieldOfTheOptions(t *testing.T) {
 	}
 }
 
-func TestFieldsThatAreLeftDoNoHarm(t *testing.T) {
+func TestFields_ThatAreIgnoredDoNoHarm(t *testing.T) {
 	srv := redistest.Start(t, 1, redisproc.Options{})[0]
 	kind := reflect.TypeFor[redis.Options]()
 	for i := range kind.NumField() {

@@ -213,7 +213,7 @@ func TestAClockSetBack_BringsNoQuarantineBack(t *testing.T) {
 	})
 }
 
-func TestASuccessorThatIsBehindHasTheUsualQuarantine(t *testing.T) {
+func TestQuarantine_IsNoLongerOnASuccessorWhoseClockIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newAgedGroup(t)
 		g.heir.StepClock(-time.Hour)

@@ -127,11 +127,13 @@ func TestANewMasterNeverHasTheAgeOfTheOld(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	testmain.NeedRedis(t)
+
 	g, err := redisproc.StartGroup(t.Context(), "main", 2, 1)
 	require.NoError(t, err)
 	defer g.Close()
 	watch := locktest.NodesOf(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently)).Groups[0]
 	time.Sleep(2 * time.Second)
+
 	ordered := time.Now()
 	require.NoError(t, g.OrderFailover(t.Context(), 0))
 	require.Eventually(t, func() bool {
@@ -155,6 +157,7 @@ func TestSparedQuarantinesBesideReleases(t *testing.T) {
 				"REDLOCK_MAX_TTL=1s", "REDLOCK_TTL=1s", "REDLOCK_NODE_TIMEOUT=300ms", "GORACE=atexit_sleep_ms=0")
 			return cmd.Run()
 		}
+
 		excludeEachOther := func() {
 			l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently, redlock.WithMaxTTL(maxTTL))
 			defer l.Close()
@@ -165,8 +168,10 @@ func TestSparedQuarantinesBesideReleases(t *testing.T) {
 			_ = lease.Release(t.Context()) // a busy machine may have ended the lease, but not its keys
 			require.NoError(t, released("run --wait 60s x -- true"))
 		}
+
 		time.Sleep(5 * time.Second)
 		excludeEachOther()
+
 		require.NoError(t, g.Failover(t.Context()))
 		time.Sleep(seal.Quarantine(maxTTL) + 13*time.Second)
 		excludeEachOther()

@@ -22,7 +22,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// This file is pause_test.go on real servers, with the default max TTL. With -v it prints the table of docs/design/failovers.md.
+// This file is quarantine_length_test.go on real servers, with the default max TTL.
+// With -v it prints the table of docs/design/failovers.md.
 
 // realShard is the only vote of a client, which holds a lease.
 type realShard struct {

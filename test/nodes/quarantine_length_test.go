@@ -42,6 +42,7 @@ func (a listingAddress) ReplicaAt(string) backend.Dialer { return a.replica.Dial
 func eachShard(t *testing.T, scenario func(t *testing.T, s shard, l *redlock.Locker)) {
 	t.Helper()
 	opts := []redlock.Option{redlock.WithMaxTTL(pauseTTL), redlock.WithTTL(pauseTTL), locktest.NoLog}
+
 	for kind, build := range map[string]func(t *testing.T) shard{
 		"sentinel": func(t *testing.T) shard {
 			f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
@@ -109,6 +110,7 @@ func TestABackupCostsNothing(t *testing.T) {
 			s.old.BackUp()
 			requireFree(t, s.client(), opts...)
 		}
+
 		other := s.client()
 		for range 2 {
 			_, err := other.TryAcquire(t.Context(), "held")
@@ -116,12 +118,13 @@ func TestABackupCostsNothing(t *testing.T) {
 			require.NoError(t, other.Health(t.Context()).Err())
 			s.old.BackUp()
 		}
+
 		require.NoError(t, other.Health(t.Context()).Err())
 		requireHeld()
 	})
 }
 
-func TestABackupEndsNoTicket(t *testing.T) {
+func TestTicket_SurvivesABackup(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -136,7 +139,7 @@ func TestABackupEndsNoTicket(t *testing.T) {
 }
 
 // The seal of an older client has no origin. The first newer one that locks adds it.
-func TestABackupAfterAnOlderClientsSeal(t *testing.T) {
+func TestBackup_CausesNoQuarantineAfterAnOlderClientsSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
@@ -149,11 +152,12 @@ func TestABackupAfterAnOlderClientsSeal(t *testing.T) {
 	})
 }
 
-func TestAnEvictionWaitsForNoOldMaster(t *testing.T) {
+func TestEviction_CausesOnlyTheShortQuarantine(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, _ *redlock.Locker) {
 		s.old.SetMaxMemory(1<<20, "allkeys-lru")
 		l := s.client()
 		requireHeld := holdThrough(t, l)
+
 		for range 2 { // the second one comes in the quarantine of the first
 			time.Sleep(5 * time.Second)
 			s.old.Put("cached", "1", 0)
@@ -161,6 +165,7 @@ func TestAnEvictionWaitsForNoOldMaster(t *testing.T) {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrQuarantined)
 		}
+
 		require.InDelta(t, shortPause.Seconds(), locktest.TimeToAcquire(t, s.client(), "x").Seconds(), 0.6) // a waiter asks twice a second
 		requireFree(t, l)
 		requireHeld()
@@ -168,12 +173,13 @@ func TestAnEvictionWaitsForNoOldMaster(t *testing.T) {
 }
 
 // A full cache evicts again and again, and now one client seals it and now another.
-func TestEvictionsThatOthersSeal(t *testing.T) {
+func TestEviction_SealedByOtherClientsBlocksNoIdleClient(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, _ *redlock.Locker) {
 		s.old.SetMaxMemory(1<<20, "allkeys-lru")
 		rested := s.client()
 		requireFree(t, rested)
 		requireHeld := holdThrough(t, s.client())
+
 		for range 30 {
 			other := s.client()
 			s.old.Put("cached", "1", 0)
@@ -185,6 +191,7 @@ func TestEvictionsThatOthersSeal(t *testing.T) {
 			s.old.Evict("cached")
 			time.Sleep(700 * time.Millisecond)
 		}
+
 		_, err := s.client().Seal(t.Context(), 0)
 		require.NoError(t, err)
 		time.Sleep(shortPause + time.Second)
@@ -199,6 +206,7 @@ func TestAPlannedFailoverCostsNothing(t *testing.T) {
 		s.old.BackUp() // its first replica
 		locktest.TimeToAcquire(t, l, "x")
 		time.Sleep(4 * time.Second)
+
 		s.handOver()
 		require.Less(t, locktest.TimeToAcquire(t, l, "x"), time.Second)
 		_, err := s.client().TryAcquire(t.Context(), "held")
@@ -225,11 +233,13 @@ func TestAnotherClientEndsTheQuarantine(t *testing.T) {
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.NoError(t, l.Close())
+
 		waiters := []*redlock.Locker{s.client(), s.client()}
 		for _, l := range waiters {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrQuarantined)
 		}
+
 		time.Sleep(200 * time.Millisecond)
 		s.old.Follow(s.heir, locktest.FakeAddr(0))
 		for _, l := range waiters {
@@ -243,6 +253,7 @@ func TestARenewalFindsTheQuarantineEnded(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		held, err := l.Acquire(t.Context(), "held")
 		require.NoError(t, err)
+
 		s.old.Demote()
 		s.heir.TakeOver(s.old.Snapshot())
 		s.old.Reset()
@@ -253,6 +264,7 @@ func TestARenewalFindsTheQuarantineEnded(t *testing.T) {
 			require.Error(t, err)
 			time.Sleep(250 * time.Millisecond)
 		}
+
 		s.old.Follow(s.heir, locktest.FakeAddr(0))
 		requireFree(t, s.client())
 		require.NoError(t, held.Extend(t.Context(), pauseTTL))
@@ -268,33 +280,39 @@ func TestAPlainClientLearnsOfAHandover(t *testing.T) {
 		a.Lead(mems[0])
 		l := locktest.OverEndpoint(t, a, locktest.NoLog)
 		require.NoError(t, l.Init(t.Context()))
+
 		mems[0].Demote()
 		mems[1].TakeOver(mems[0].Snapshot())
 		mems[0].Reset()
 		a.Lead(mems[1])
 		time.Sleep(time.Second)
+
 		plain := locktest.OverMem(t, mems[1:], redlock.WithMaxTTL(time.Second), locktest.NoLog)
 		for _, client := range []*redlock.Locker{l, plain} {
 			_, err := client.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrQuarantined)
 		}
+
 		mems[0].Follow(mems[1], locktest.FakeAddr(0))
 		require.Less(t, locktest.TimeToAcquire(t, plain, "x"), time.Second)
 	})
 }
 
-func TestAPauseCountsFromWhenTheOldMasterStoodDown(t *testing.T) {
+func TestQuarantine_CountsFromWhenTheOldMasterSteppedDown(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		requireHeld := holdThrough(t, l)
+
 		s.heir.TakeOver(s.old.Snapshot())
 		s.old.Put("lost", "1", 0)
 		s.old.Reset()
 		s.name()
 		time.Sleep(2 * node.LookupTTL) // until then a look-up of before may lead to the old master, which still grants
+
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		_, err := l.Acquire(ctx, "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
+
 		s.old.Follow(s.heir, locktest.FakeAddr(0))
 		pause := locktest.TimeToAcquire(t, l, "x")
 		require.GreaterOrEqual(t, pause, shortPause)
@@ -305,7 +323,7 @@ func TestAPauseCountsFromWhenTheOldMasterStoodDown(t *testing.T) {
 }
 
 // A client that is far away cannot tell that the clocks agree, so it gets the shorter quarantine only.
-func TestAFarClientCannotCompareClocks(t *testing.T) {
+func TestPlannedHandover_CostsADistantClientTheShortQuarantine(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		s.old.Delay(20 * time.Millisecond)
 		s.heir.Delay(20 * time.Millisecond)
@@ -317,17 +335,19 @@ func TestAFarClientCannotCompareClocks(t *testing.T) {
 }
 
 // A client that has seen two terms of an endpoint rests, while the server restarts empty and another client seals it.
-func TestARestedClientTakesANewerTerm(t *testing.T) {
+func TestIdleClient_AcceptsANewerTermOfAnEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t, locktest.NoLog)
 		for range 2 {
 			p.Old.Flush()
 			locktest.TimeToAcquire(t, p.A, "x")
 		}
+
 		time.Sleep(time.Minute)
 		p.One.Lead(nil)
 		p.Old.Forget()
 		requireHeld := holdThrough(t, p.B)
+
 		p.One.Lead(p.Old)
 		time.Sleep(time.Second)
 		requireFree(t, p.A)

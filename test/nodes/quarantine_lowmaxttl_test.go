@@ -64,6 +64,7 @@ func TestLowMaxTTL_BoundsTheStallThatALeaseSurvives(t *testing.T) {
 					require.NoError(t, l.Init(t.Context()))
 					leases, err := holdingEvenly(t.Context(), l, lowMaxTTL, redlock.WithTTL(ttl))
 					require.NoError(t, err)
+
 					mems[0].Hang()
 					time.Sleep(stall)
 					mems[0].Resume()
@@ -118,6 +119,7 @@ func TestStallsOnRealServers(t *testing.T) {
 			require.NoError(t, exec.CommandContext(t.Context(), "sh", "-c", script).Run())
 		},
 	}
+
 	for _, maxTTL := range []time.Duration{lowMaxTTL, locktest.DefaultTTL} {
 		lockers := make(map[string]*redlock.Locker)
 		for kind, address := range addresses {
@@ -150,8 +152,10 @@ func longestStalls(t *testing.T, lockers map[string]*redlock.Locker, maxTTL time
 		}
 		holders.Wait()
 		require.NoError(t, failed)
+
 		stall(d)
 		time.Sleep(maxTTL - d)
+
 		for kind := range lockers {
 			if releaseAll(t, leases[kind]) > 0 {
 				hasLost[kind] = true

@@ -144,14 +144,14 @@ func TestAnUnsealedNodeThatRefusedACheckIsSealed(t *testing.T) {
 		mems[0].Refuse(backend.Seal, errBusy)
 		tryAndRest(t, l)
 		mems[0].Refuse(backend.Check, errBusy)
-		require.Error(t, l.Health(t.Context()).Err())
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum)
 		mems[0].Refuse(backend.Seal, nil)
 		mems[0].Refuse(backend.Check, nil)
 		require.NoError(t, locktest.RegainVotes(t.Context(), l, time.Sleep))
 	})
 }
 
-func TestAnIdleNodeIsAskedWhenTheOneThatVouchedIsGone(t *testing.T) {
+func TestSealing_AsksAnIdleNodeWhenTheConfirmingNodeIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, mems := mixedList(t, "plain,plain,plain")
 		l := loneLocker(t, nodes)
@@ -244,12 +244,14 @@ func TestEveryNodeVotesAgainAfterRandomFaults(t *testing.T) {
 		func(m *memnode.Node) { m.Refuse(backend.Check, errBusy) },
 		func(m *memnode.Node) { m.Refuse(backend.Seal, errBusy) },
 	}
+
 	for seed := range *recoverySeeds {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			list := lists[r.IntN(len(lists))]
 			nodes, mems := mixedList(t, list)
 			l := loneLocker(t, nodes)
+
 			for range 1 + r.IntN(12) {
 				faults[r.IntN(len(faults))](mems[r.IntN(len(mems))])
 				switch r.IntN(5) {
@@ -261,6 +263,7 @@ func TestEveryNodeVotesAgainAfterRandomFaults(t *testing.T) {
 					_, _ = l.Busy(t.Context(), "*")
 				}
 			}
+
 			for _, m := range mems {
 				heal(m)
 			}

@@ -170,6 +170,7 @@ func mixedChanges() map[string]mixedChange {
 	grown := func(cut cutCommand) mixedChange {
 		return mixedChange{[]cutCommand{cut}, d.presentReseal, aloneSetting, oldSetting, aloneSetting}
 	}
+
 	closing := cutCommand{d.releasedMove, 0, "|moving|"}
 	return map[string]mixedChange{
 		"released move, cut while it closes the old list": moved(d.presentMove, closing),
@@ -198,9 +199,11 @@ func (c *mixedChange) play(d *twoVersions) {
 		require.ErrorContains(d.t, cut.run(d), "is not complete")
 		d.servers[cut.server].cutAt.Store(nil)
 	}
+
 	if c.open == newSetting {
 		d.requireRefused(oldSetting)
 	}
+
 	require.NoError(d.t, c.finish(d))
 	d.requireOpen(c.open)
 	d.requireRefused(c.closed)

@@ -71,19 +71,23 @@ func (v *version1) counts(t *testing.T, r *backend.Reply, now time.Time) bool {
 		v.before = now
 		return false
 	}
+
 	if r.Seal != v.text {
 		v.text, v.since, v.passed = r.Seal, now, false
 	} else if v.passed {
 		v.before = now
 		return !r.Quarantined
 	}
+
 	if r.Quarantined {
 		return false
 	}
+
 	left := min(got.At+v.q-time.Duration(now.UnixNano()), v.q-now.Sub(v.since))
 	if !v.before.IsZero() {
 		left = max(left, v.q-now.Sub(v.before))
 	}
+
 	v.passed = got.At == 0 || left <= 0
 	if v.passed {
 		v.before = now
@@ -100,6 +104,7 @@ func TestClientsOfVersion1(t *testing.T) {
 				mems := locktest.MemNodes(2)
 				f := locktest.NewFakeGroup(mems).Names(0, 1)
 				l := locktest.OverGroup(t, f)
+
 				seal := func(old *version1) { // after which a quarantine runs
 					if oldFirst {
 						require.False(t, old.locks(t, "old"))
@@ -109,6 +114,7 @@ func TestClientsOfVersion1(t *testing.T) {
 					require.ErrorIs(t, err, redlock.ErrQuarantined)
 					synctest.Wait()
 				}
+
 				both := func(old *version1) {
 					t.Helper()
 					require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error {
@@ -120,6 +126,7 @@ func TestClientsOfVersion1(t *testing.T) {
 					require.ErrorIs(t, err, redlock.ErrHeld)
 					old.do(t, backend.Call{Op: backend.Release, Key: "lock:x", Token: "old"})
 				}
+
 				old := newVersion1(t, mems[0], l)
 				seal(old)
 				time.Sleep(old.q + time.Second)
@@ -127,6 +134,8 @@ func TestClientsOfVersion1(t *testing.T) {
 					both(old)
 					time.Sleep(old.q)
 				}
+
+				// After a failover the new master is in quarantine for both versions, and then they exclude each other there.
 				mems[1].Restore(mems[0].Snapshot())
 				mems[1].Promote()
 				f.Names(1, 2).Now()
@@ -136,6 +145,7 @@ func TestClientsOfVersion1(t *testing.T) {
 				_, err := l.TryAcquire(t.Context(), "x")
 				require.ErrorIs(t, err, redlock.ErrQuarantined)
 				require.False(t, old.locks(t, "old"))
+
 				time.Sleep(old.q + time.Second)
 				both(old)
 				require.Contains(t, mems[1].Keys(), backend.TermPrefix+locktest.DefaultPrefix, "the term is there now")
@@ -163,9 +173,12 @@ func TestClientsOfVersion2(t *testing.T) {
 			}))
 			time.Sleep(nodeset.ListsEvery)
 		}
+
 		require.Empty(t, strangers(t, locktest.NodesAt(mems, 0, 1, 2)))
 		require.NoError(t, h.Close())
 		time.Sleep(10 * time.Second)
+
+		// Only the key of the lists is left on each server, so Init takes the servers for new.
 		for _, m := range mems {
 			for _, key := range m.Keys() {
 				if key != backend.ListsPrefix+locktest.DefaultPrefix {
@@ -174,6 +187,7 @@ func TestClientsOfVersion2(t *testing.T) {
 			}
 			require.Equal(t, []string{backend.ListsPrefix + locktest.DefaultPrefix}, m.Keys())
 		}
+
 		require.NoError(t, old.Init(t.Context()))
 		require.NoError(t, old.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)))
 	})

@@ -286,10 +286,12 @@ func playClients(t *testing.T, r releases.Release, present string) {
 	}
 	released := r.Program(t, "testdata/client")
 	startClient(t, released, "-", servers).gets("ok", "init")
+
 	var scenarios sync.WaitGroup
 	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, r, released, present) }) })
 	scenarios.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
 	scenarios.Go(func() { t.Run("long TTL", func(t *testing.T) { playLongTickets(t, released, present, servers) }) })
+
 	places := make(chan struct{}, 6) // more than t.Parallel has on two cores: most of the time passes in waiting for a TTL
 	for first, programs := range map[string][2]string{"released": {released, present}, "present": {present, released}} {
 		for scenario, play := range mixedStories {
@@ -304,5 +306,6 @@ func playClients(t *testing.T, r releases.Release, present string) {
 		}
 	}
 	scenarios.Wait()
+
 	t.Run("waiting", func(t *testing.T) { playWaiting(t, r, released, present, servers) })
 }

@@ -15,15 +15,16 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// Who forgot is sealed without the nodes that are down where one of the others shows that
-// the list is in force. Otherwise an empty server in the place of the lost one does it.
-func TestAPowerCutThatOneNodeDoesNotSurvive(t *testing.T) {
+// While a node is down, one that has lost its data is sealed only if another shows that the list is in force.
+// Otherwise an empty server has to take the place of the lost one.
+func TestPowerCut_DeadNodeBlocksLocksOnlyIfTheOthersLostTheirData(t *testing.T) {
 	for name, forgets := range map[string]bool{"with append-only files": false, "without": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
 				require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
+
 				for _, n := range mems {
 					n.Kill()
 				}
@@ -32,14 +33,18 @@ func TestAPowerCutThatOneNodeDoesNotSurvive(t *testing.T) {
 						n.Forget()
 					}
 				}
+
 				l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0, quiet)
 				_, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
 				if !forgets {
 					require.NoError(t, err)
 					return
 				}
+
 				require.ErrorIs(t, err, redlock.ErrQuarantined)
 				require.ErrorContains(t, err, "replace a node that is gone for good")
+
+				// An empty server takes the place of the dead one.
 				mems[2].Forget()
 				lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(10*time.Second))
 				require.NoError(t, err)
@@ -51,7 +56,7 @@ func TestAPowerCutThatOneNodeDoesNotSurvive(t *testing.T) {
 
 // A seal that was written by a clock that is an hour fast costs a quarantine, and no hour:
 // whoever watches it for so long says so to those who do not live to.
-func TestASealFromTheFuture(t *testing.T) {
+func TestSeal_FromAFastClockCostsOneQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		fast := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithClock(locktest.OffClock{By: time.Hour}))
@@ -94,6 +99,7 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 				before := mems[0].Snapshot()
 				l := change(t, mems)
 				time.Sleep(time.Minute)
+
 				works := func() {
 					t.Helper()
 					for range 3 {
@@ -101,17 +107,23 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 					}
 				}
 				works()
+
+				// The first node comes back with the old seal.
 				mems[0].Reset()
 				mems[0].Restore(before)
 				works()
 				require.False(t, l.Check(t.Context())[0].OK)
-				mems[1].Forget() // who forgot is sealed nevertheless
+
+				mems[1].Forget() // a node that has lost its data is sealed nevertheless
 				works()
 				time.Sleep(10 * time.Second)
 				require.False(t, locktest.NodesOf(l).Voters[1].Quarantined())
+
+				// The client that still has the earlier setting is refused.
 				_, err := old.TryAcquire(t.Context(), "x")
 				require.ErrorIs(t, err, redlock.ErrConfig) // beside a dead node, the order of the answers would decide the kind
 				synctest.Wait()                            // its attempt is undone
+
 				mems[0].Kill()
 				works()
 			})

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +59,7 @@ func TestScanOutlastsFaults(t *testing.T) {
 		keys  int    // that are found, with those that come twice
 		fails string // "" for a complete scan
 	}{
+		// The node has 100 keys, of which 30 come before page 4.
 		"every other page times out": {keys: 100, fault: func(page int, _ *memnode.Node) error {
 			if page%2 == 1 {
 				return nil
@@ -84,6 +86,7 @@ func TestScanOutlastsFaults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, _ := withPages(t, c.fault)
 				keys, failed := scanned(t.Context(), t, l, "k*")
+
 				require.Len(t, keys, c.keys)
 				if c.fails == "" {
 					require.NoError(t, failed[0])
@@ -107,7 +110,7 @@ func aheadOf(page int, do func(*memnode.Node)) func(int, *memnode.Node) error {
 }
 
 // A node that has served is tried again if the scan's very first request is slow, and not if it is gone.
-func TestScanOfANodeThatFailsAtOnce(t *testing.T) {
+func TestScan_RetriesASlowNodeButNoDeadOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		var stalled atomic.Bool
@@ -119,20 +122,22 @@ func TestScanOfANodeThatFailsAtOnce(t *testing.T) {
 		})
 		require.NoError(t, l.Health(t.Context()).Err())
 		synctest.Wait()
+
 		mems[1].Kill()
 		mems[2].Hang()
 		time.AfterFunc(nodeset.RetryFor/2, mems[2].Resume)
+
 		began := time.Now()
 		_, failed := scanned(t.Context(), t, l, "*")
 		require.Less(t, time.Since(began), nodeset.RetryFor)
 		require.NoError(t, failed[0])
-		require.Error(t, failed[1])
+		require.ErrorIs(t, failed[1], syscall.ECONNREFUSED)
 		require.NoError(t, failed[2])
 	})
 }
 
 // A server that does not tell which it is may be another one on each connection.
-func TestScanOfASlowServerWithoutAnID(t *testing.T) {
+func TestScan_StartsOverOnAServerWithoutAnID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		for i := range 30 {
@@ -151,9 +156,10 @@ func TestScanOfASlowServerWithoutAnID(t *testing.T) {
 			return err
 		})
 		require.NoError(t, l.Health(t.Context()).Err())
+
 		keys, failed := scanned(t.Context(), t, l, "k*")
 		require.NoError(t, failed[0])
-		require.Len(t, keys, 10+30)
+		require.Len(t, keys, 10+30, "the first page, and then all keys from the start")
 	})
 }
 
@@ -166,8 +172,8 @@ func TestScanDoesNotWaitForANodeThatIsDown(t *testing.T) {
 		_, failed := scanned(t.Context(), t, locktest.OverMem(t, mems, locktest.NoLog), "*")
 		require.Less(t, time.Since(began), nodeset.RetryFor)
 		require.NoError(t, failed[0])
-		require.Error(t, failed[1])
-		require.Error(t, failed[2])
+		require.ErrorIs(t, failed[1], syscall.ECONNREFUSED)
+		require.ErrorContains(t, failed[2], "no answer")
 	})
 }
 
@@ -222,7 +228,7 @@ func TestScanTellsItsProgressAndEnds(t *testing.T) {
 		var told []nodeset.Progress
 		before = func() {}
 		require.NoError(t, scan(nodeset.WithProgress(t.Context(), func(p nodeset.Progress) { told = append(told, p) }), nil))
-		require.Len(t, told, 11)
+		require.Len(t, told, 10+1, "one for each page, and one at the end")
 		require.Equal(t, []nodeset.Progress{{Keys: 10 * backend.PageKeys}, {Keys: 10 * backend.PageKeys, Done: true}}, told[9:])
 
 		before = func() { time.Sleep(time.Second) }
@@ -294,7 +300,7 @@ func TestScanOfACluster(t *testing.T) {
 }
 
 // Each command reads the keys once, and that of an exact name not at all.
-func TestScansOfEachCommand(t *testing.T) {
+func TestScan_RunsAtMostOncePerCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems, walks := locktest.MemNodes(1), new(atomic.Int32)
 		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
@@ -303,10 +309,14 @@ func TestScansOfEachCommand(t *testing.T) {
 			}
 			return next(calls, replies)
 		})
+
 		require.NoError(t, l.Init(t.Context()))
 		require.EqualValues(t, 1, walks.Swap(0))
+
 		require.True(t, l.Check(t.Context())[0].OK)
 		require.EqualValues(t, 1, walks.Swap(0))
+
+		// A pattern with a wildcard costs one scan, and an escaped wildcard none.
 		require.NoError(t, l.Do(t.Context(), "job*", func(ctx context.Context) error {
 			for pattern, want := range map[string]int32{"j*": 1, "job?": 1, `job\*`: 0} {
 				held, err := l.Held(ctx, pattern)
@@ -320,6 +330,7 @@ func TestScansOfEachCommand(t *testing.T) {
 			}
 			return nil
 		}, redlock.WithOncePer(time.Hour)))
+
 		mems[0].Kill()
 		_, err := l.Held(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -327,7 +338,7 @@ func TestScansOfEachCommand(t *testing.T) {
 }
 
 // Init minds the keys that could be locks, and does not seal a node whose keys it could not read.
-func TestScanOfInit(t *testing.T) {
+func TestInit_RefusesANodeWithLockKeysOrAFailedScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		l := locktest.OverMem(t, mems, redlock.WithKeyPrefix(""))
@@ -337,6 +348,7 @@ func TestScanOfInit(t *testing.T) {
 		mems[0].Put(backend.SealPrefix+"other:", "v", 0)
 		mems[0].Put("z", "token", time.Minute)
 		require.ErrorContains(t, l.Init(t.Context()), `holds keys of the prefix "" ("z")`)
+
 		mems[0].Delete("z")
 		mems[0].Refuse(backend.Keys, errors.New("BUSY"))
 		require.ErrorContains(t, l.Init(t.Context()), "init needs every node to answer: mem0: scan: BUSY")

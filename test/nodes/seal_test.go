@@ -92,6 +92,7 @@ func TestSealAcceptsASealThatAnEvictionOutdatesDuringTheCall(t *testing.T) {
 			return next(calls, replies)
 		}, locktest.NoLog)
 		require.NoError(t, l.Health(t.Context()).Err())
+
 		hellos.Store(2) // Seal reads the nodes twice
 		require.Equal(t, []bool{false}, sealedNow(t, l, 0))
 		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrQuarantined)
@@ -183,13 +184,13 @@ func TestSealFindsNothingToDoAfterAWait(t *testing.T) {
 }
 
 // Seal writes nothing that a lock would not write.
-func TestSealKeepsTheRulesOfSealing(t *testing.T) {
+func TestSeal_WritesNothingThatAnAcquireWouldNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[0].Forget()
 		began := time.Now()
 		reports, err := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Minute)).Seal(t.Context(), time.Hour)
-		require.Error(t, err)
+		require.ErrorAs(t, err, new(*redlock.ConfigError))
 		for _, r := range reports {
 			require.ErrorIs(t, r.Err, redlock.ErrConfig)
 		}
@@ -198,7 +199,7 @@ func TestSealKeepsTheRulesOfSealing(t *testing.T) {
 		mems[1].Forget()
 		mems[2].Kill()
 		reports, err = locktest.OverMem(t, mems, locktest.NoLog).Seal(t.Context(), 0)
-		require.Error(t, err)
+		require.ErrorContains(t, err, "the list may have been replaced")
 		require.ErrorContains(t, reports[0].Err, "the list may have been replaced")
 		require.Empty(t, mems[0].Keys())
 	})

@@ -30,7 +30,7 @@ func (*hookedClock) AfterFunc(d time.Duration, f func()) func() bool {
 }
 
 // A node that connects while AwaitSeals looks at the others gets its seal. Each look at a node reads the clock.
-func TestANodeThatConnectsBetweenTwoLooksIsSealed(t *testing.T) {
+func TestAwaitSeals_SealsANodeThatConnectsBetweenTwoChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[2].Forget()

@@ -89,15 +89,18 @@ func TestFailoverClientFollowsAFailover(t *testing.T) {
 	if runApart(t) {
 		return
 	}
+
 	g := locktest.StartGroup(t, "--min-replicas-to-write", "1")
 	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()})
 	l, err := redlock.New(redlock.Universal(c), silently)
 	require.NoError(t, err)
 	defer l.Close()
 	require.NoError(t, l.Init(t.Context()))
+
 	require.True(t, l.Check(t.Context())[0].OK)
 	_, err = locktest.OverRealGroup(t, []redlock.Node{redlock.Master(c.Options())}, silently).TryAcquire(t.Context(), "plain")
 	require.NoError(t, err)
+
 	require.NoError(t, c.Close())
 	g.Master.Kill()
 	require.Eventually(t, func() bool {

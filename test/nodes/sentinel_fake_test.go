@@ -82,9 +82,11 @@ func TestSentinelsThatRestartCostNothing(t *testing.T) {
 			lease, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
 			time.Sleep(time.Minute)
+
 			f.Names(0, epoch).Now()
 			time.Sleep(2 * time.Second)
 			require.NoError(t, lease.Err())
+
 			second, err := l.TryAcquire(t.Context(), "y")
 			require.NoError(t, err)
 			require.NoError(t, second.Release(t.Context()))
@@ -208,6 +210,7 @@ func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s := all.takeTurns(ctx, t)
 		require.True(t, s.progress(5*time.Second))
+
 		for range 2 {
 			for i, p := range all {
 				p.failover(p.copied())
@@ -215,6 +218,7 @@ func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 				time.Sleep(quarantine)
 			}
 		}
+
 		// Two groups at once leave nothing to lock until one of them has a vote again.
 		all[0].failover(all[0].copied())
 		all[1].failover(all[1].copied())
@@ -222,13 +226,14 @@ func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 		require.False(t, s.progress(quarantine-2*time.Second))
 		time.Sleep(2 * time.Second)
 		require.True(t, s.progress(5*time.Second))
+
 		cancel()
 		s.wg.Wait()
 	})
 }
 
 // A failover to a replica that lacks the lock makes no second holder: of three
-// groups two still have it. One alone abstains, and its holder is told.
+// groups two still have it. One alone does not vote, and its holder is told.
 func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
@@ -239,6 +244,7 @@ func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 			stale := all[0].copied()
 			lease, err := a.Acquire(t.Context(), "x")
 			require.NoError(t, err)
+
 			all[0].failover(stale)
 			began := time.Now()
 			quarantine := locktest.NodesOf(a).Voters[0].Quarantine()
@@ -251,6 +257,7 @@ func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 				}
 				time.Sleep(200 * time.Millisecond)
 			}
+
 			if n == 1 {
 				lost, ok := errtype.As[*redlock.LostError](lease.Err())
 				require.True(t, ok)
@@ -261,6 +268,7 @@ func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 				require.NoError(t, next.Release(t.Context()))
 				return
 			}
+
 			time.Sleep(time.Minute)
 			_, err = b.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrHeld)
@@ -272,7 +280,7 @@ func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 
 // A master of a list gets sentinels: while some clients have its own address and others
 // the group's, they exclude each other, and nothing is moved.
-func TestAMasterGetsSentinels(t *testing.T) {
+func TestSentinel_ClientsOfGroupAndMasterExcludeEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		before := locktest.ListOf(mems, []int{0, 1, 2})
@@ -292,6 +300,7 @@ func TestAMasterGetsSentinels(t *testing.T) {
 			require.NoError(t, lease.Release(t.Context()))
 			was, now = now, was
 		}
+
 		err := locktest.OverList(t, after, 1).Reconfigure(t.Context(), before)
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "only the address that clients have for it changes")
@@ -310,9 +319,11 @@ func TestASwitchWithoutALostConnection_OnEachVersion(t *testing.T) {
 					missed.Add(1)
 				}
 			}}))
+
 			require.NoError(t, l.Init(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
+
 			for _, p := range all {
 				time.Sleep(30 * time.Second)
 				missed.Store(0)
@@ -323,12 +334,13 @@ func TestASwitchWithoutALostConnection_OnEachVersion(t *testing.T) {
 				token, _, _ := p.Mems[p.master].Get("lock:x")
 				require.Equal(t, lease.Token(), token)
 			}
+
 			require.NoError(t, lease.Release(t.Context()))
 		})
 	}
 }
 
-// The same of real servers, where the sentinels decide.
+// A failover of real servers, which the sentinels decide, costs a holder at most one renewal.
 func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -337,12 +349,14 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	for _, s := range redistest.Start(t, 2, redisproc.Options{}) {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
 	}
+
 	var missed atomic.Int32
 	l := locktest.OverRealGroup(t, nodes, redlock.WithTTL(3*time.Second), redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
 		if e.Err != nil {
 			missed.Add(1)
 		}
 	}}))
+
 	require.NoError(t, l.Init(t.Context()))
 	alone := locktest.OverRealGroup(t, nodes[:1], redlock.WithTTL(3*time.Second), redlock.WithKeyPrefix("alone:"))
 	require.NoError(t, alone.Init(t.Context()))
@@ -350,11 +364,13 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	require.NoError(t, err)
 	lease, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
+
 	old := g.Master
 	admin := redis.NewClient(&redis.Options{Addr: g.Replicas[0].Addr()})
 	defer admin.Close()
 	// A new replica may get nothing for its first second, and a lease that it lacks is rightly lost.
 	require.Eventually(t, func() bool { return admin.Exists(context.Background(), "alone:x").Val() == 1 }, 5*time.Second, 10*time.Millisecond)
+
 	require.NoError(t, g.Failover(t.Context()))
 	require.Eventually(t, func() bool {
 		ttl := admin.PTTL(context.Background(), "lock:x").Val()
@@ -363,6 +379,7 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	require.NoError(t, lease.Err())
 	require.LessOrEqual(t, missed.Load(), int32(1))
 	require.NoError(t, lease.Release(t.Context()))
+
 	// The old master is up and says itself that it is a replica: what was locked with
 	// this group alone is renewed on the new one, quarantine or not. The sentinels tell it
 	// at once, or, if that fails on a busy machine, after eight seconds, which is too late here.
@@ -371,6 +388,7 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	host, port, err := net.SplitHostPort(g.Master.Addr())
 	require.NoError(t, err)
 	require.NoError(t, was.Do(t.Context(), "replicaof", host, port).Err())
+
 	told := time.Now()
 	require.Eventually(t, func() bool { return sole.Err() != nil || sole.Until().After(told.Add(9800*time.Millisecond)) }, 10*time.Second, 10*time.Millisecond)
 	require.NoError(t, sole.Err())
@@ -378,7 +396,7 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 }
 
 // Where a vote's master cannot be found out, Check says who said what, and what to do.
-func TestALookUpSaysWhatToDo(t *testing.T) {
+func TestCheck_AdvisesWhenNoMasterIsFound(t *testing.T) {
 	for _, c := range []struct{ sentinels, says string }{
 		{"one is left", "1 of its 3 sentinels answered, and 2 must agree on the master (10.0.0.2:6379, 10.0.0.3:6379: connection refused) -> start the others"},
 		{"two that differ", "they name different masters: 10.0.0.1:6379, 10.0.0.2:6379 -> wait"},
@@ -443,7 +461,7 @@ func (e *newsEar) Close() { e.once.Do(func() { close(e.done) }) }
 
 // A silent sentinel costs nobody time, and a switch that another one tells of is followed at
 // once, not with the next question a second later.
-func TestSentinelNews(t *testing.T) {
+func TestSentinel_AnnouncedSwitchIsFollowedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		f := newsGroup{locktest.NewFakeGroup(mems).Names(0, 1), make(chan string)}
@@ -471,7 +489,7 @@ func TestSentinelNews(t *testing.T) {
 }
 
 // A lease that is renewed rarely outlives a restart of all sentinels, since its Locker has followed the master meanwhile.
-func TestALongLeaseKeepsItsLockerFollowing(t *testing.T) {
+func TestSentinel_RarelyRenewedLeaseSurvivesARestartOfAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1)
 		l := locktest.OverGroup(t, f, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
@@ -504,6 +522,7 @@ func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
 		l := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)})
 		require.NoError(t, l.Init(t.Context()))
 		time.Sleep(time.Hour)
+
 		(<-f.ears).Close() // the first one goes
 		time.Sleep(2 * time.Second)
 		f.Now() // and then the others
@@ -513,6 +532,7 @@ func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, lease.Release(t.Context()))
 		}
+
 		time.Sleep(time.Minute)
 		asked := f.Asked()
 		time.Sleep(time.Hour)
@@ -538,6 +558,7 @@ func TestASentinelThatDoesNotKnowTheGroupIsNotKept(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		},
 	})}, locktest.NoLog)
+
 	require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
 }
 

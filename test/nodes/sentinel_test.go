@@ -64,6 +64,7 @@ func TestSentinelFailoverKeepsALease(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	lease, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
+
 	heir := g.Replicas[0]
 	g.Master.Kill()
 	admin := redis.NewClient(&redis.Options{Addr: heir.Addr()})
@@ -73,12 +74,13 @@ func TestSentinelFailoverKeepsALease(t *testing.T) {
 			redistest.Info(admin.Info(context.Background(), "replication").Val(), "role") == "master"
 	}, redisproc.Patience, 10*time.Millisecond, "the lease is kept on the new master too")
 	require.NoError(t, lease.Err())
+
 	require.Eventually(t, func() bool { return !locktest.NodesOf(l).Voters[0].Quarantined() && locktest.NodesOf(l).Serving() == 3 }, 15*time.Second, 10*time.Millisecond)
 	require.NoError(t, lease.Release(t.Context()))
 }
 
 // Each trouble of the sentinels fails at once, and says what to do.
-func TestSentinelTroubleIsTold(t *testing.T) {
+func TestSentinel_ErrorsComeAtOnceWithAdvice(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)
@@ -364,7 +366,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 
 // An old master on real servers: it was frozen, not restarted, and is the only one left when
 // its successor is lost. Its sentinels name it again before they have told it to step down.
-func TestAFrozenMasterIsNamedAgain(t *testing.T) {
+func TestSentinel_FrozenMasterThatReturnsMakesNoSecondHolder(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)
@@ -374,6 +376,8 @@ func TestAFrozenMasterIsNamedAgain(t *testing.T) {
 	for _, l := range []*redlock.Locker{a, b} {
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	}
+
+	// The master freezes, and the lock is acquired on its successor.
 	old, heir := g.Master, g.Replicas[0]
 	old.Stop()
 	require.Eventually(t, func() bool {
@@ -382,6 +386,8 @@ func TestAFrozenMasterIsNamedAgain(t *testing.T) {
 	}, 30*time.Second, 50*time.Millisecond)
 	held, err := a.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
 	require.NoError(t, err)
+
+	// The successor freezes, and the old master wakes up. A second client may acquire only once the first lease has ended.
 	heir.Stop()
 	defer heir.Cont()
 	old.Cont()

@@ -61,6 +61,7 @@ func TestQuarantineCountsFromWhenSentinelsShowTheProcess(t *testing.T) {
 		"a restart that an idle Locker sees": func(g agedGroup) {
 			l := g.client()
 			g.requireWait(l, 0)
+
 			time.Sleep(time.Minute)
 			g.restart(10 * time.Second)
 			time.Sleep(20*time.Second + longQuarantine)
@@ -80,6 +81,7 @@ func TestQuarantineCountsFromWhenSentinelsShowTheProcess(t *testing.T) {
 		"a flush, for a client that knows the process": func(g agedGroup) {
 			l := g.client()
 			g.requireWait(l, 0)
+
 			time.Sleep(time.Minute)
 			g.old.Flush()
 			g.requireWait(l, shortQuarantine)
@@ -110,11 +112,13 @@ func TestLeasesWhileSentinelsShowAnotherRunIDOrNone(t *testing.T) {
 		l := locktest.OverGroup(g.T, g.FakeGroup, locktest.NoLog, redlock.WithKeyPrefix("own:"), redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl))
 		lease, err := l.Acquire(g.Context(), "x")
 		require.NoError(g, err)
+
 		time.Sleep(ttl * 3 / 10)
 		event()
 		time.Sleep(2 * time.Minute)
 		return lease.Err() == nil
 	}
+
 	onWatchedGroup(t, map[string]func(g agedGroup){
 		"a restart that is noticed at once": func(g agedGroup) {
 			require.True(g, survives(g, 10*time.Second, func() { g.restart(0) }))
@@ -210,6 +214,7 @@ func TestSentinelsThatWatchDifferentProcesses(t *testing.T) {
 		"a reset does not make a client forget its process": func(g agedGroup) {
 			l := g.client()
 			g.requireWait(l, 0)
+
 			g.ShowsNoRunID(sentinel.Blank, 0, 1, 2)
 			time.Sleep(2 * time.Second)
 			g.restart(time.Minute)

@@ -163,6 +163,7 @@ func TestTestModeRefusesARealDeployment(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
 	}
+
 	for name, deploy := range map[string]func(*testing.T, *redlocktest.Nodes){
 		"by Init":           initialised(),
 		"of another maxTTL": initialised(redlock.WithMaxTTL(time.Minute)),
@@ -201,17 +202,22 @@ func TestTestModeRefusesARealDeployment(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
 				deploy(t, nodes)
 				before := lastingKeys(nodes)
+
+				// The Locker in test mode is refused, and Check reports a problem.
 				l := nodes.NewLocker(t, redlock.WithUnsafeTestMode(), silently)
 				refusedInTestMode(t, l)
 				require.ErrorContains(t, l.Init(t.Context()), refusedReal)
 				_, err := l.Seal(t.Context(), 0)
 				require.ErrorContains(t, err, refusedReal)
 				require.False(t, l.Check(t.Context())[2].OK)
+
+				// Each change of the deployment is refused, too.
 				other := redlocktest.NewNamedNodes("other", 3).Nodes()
 				for _, err := range []error{l.Reseal(t.Context()), l.Retire(t.Context()), l.Reconfigure(t.Context(), other), l.UndoReconfigure(t.Context(), other)} {
 					require.ErrorIs(t, err, redlock.ErrConfig)
 					require.ErrorContains(t, err, "neither needs nor writes")
 				}
+
 				require.Equal(t, before, lastingKeys(nodes))
 			})
 		})
@@ -232,7 +238,7 @@ func TestTestModeStaysRefusedAfterARestart(t *testing.T) {
 }
 
 // The one server that has shown a real deployment speaks for the others, also when it is gone.
-func TestTestModeStaysRefusedWithoutTheServerThatTold(t *testing.T) {
+func TestTestMode_StaysRefusedWhenTheOnlySealedServerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
 		production := nodes.NewLocker(t)

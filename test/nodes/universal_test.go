@@ -92,6 +92,7 @@ func TestUniversalOnACluster(t *testing.T) {
 			own, ok := client.(*redis.ClusterClient)
 			require.True(t, ok && own.Options().ReadOnly, "the service keeps its routing")
 		}
+
 		sharesLocks(t, "redis+cluster://"+first, lists...)
 	}
 }
@@ -117,6 +118,7 @@ func TestUniversalRefuses(t *testing.T) {
 	defer byHand.Close()
 	loop := &ownStore{}
 	loop.UniversalClient = loop
+
 	for i, c := range []struct {
 		nodes []redlock.Node
 		says  string
