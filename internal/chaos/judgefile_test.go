@@ -3,6 +3,7 @@ package chaos
 import (
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -88,10 +89,17 @@ func TestJudgeRefusesMixedEncodings(t *testing.T) {
 
 			for i, file := range []string{
 				little + text, big + text, little + line, little + text + little, big + line + end + big[2:],
-				little + big, big + little[2:], little + "j" + little, text + little, text + big[2:],
+				little + big, big + little[2:], little + "j" + little,
 			} {
 				_, err := Judge(strings.NewReader(file))
-				require.Error(t, err, "%d %q", i, end)
+				require.ErrorIs(t, err, errMixedEncodings, "%d %q", i, end)
+			}
+
+			// A file that begins as UTF-8 is refused at its first line in UTF-16.
+			firstBadLine := fmt.Sprint("line ", strings.Count(plain, "\n")+1)
+			for i, file := range []string{text + little, text + big[2:]} {
+				_, err := Judge(strings.NewReader(file))
+				require.ErrorContains(t, err, firstBadLine, "%d %q", i, end)
 			}
 		}
 	}

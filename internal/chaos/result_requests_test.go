@@ -15,25 +15,47 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
+// The second copy of client a is paused while it holds the lock, b acquires the lock meanwhile, and the copy deletes the
+// key when it wakes.
 func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
-	const s = time.Second
-	r := &run{testbed: new(testbed.Testbed), clients: &clientSet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
+	const (
+		acquires      = 1 * time.Second
+		isPaused      = 2 * time.Second
+		rivalAcquires = 5 * time.Second
+		rivalEnds     = 7 * time.Second
+		wakes         = 9 * time.Second
+		holdEnds      = 10 * time.Second // and with it the story
+		afterTheStory = 17 * time.Second
+	)
+	copies := &clientSet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}
+	r := &run{testbed: new(testbed.Testbed), clients: copies, traffic: wire.NewRecorder(wire.Options{})}
+
 	conn := r.traffic.Open("a#2", 0)
-	for i, request := range []string{"GET job\n", "DEL job\n", "TTL job\n"} {
-		conn.Sent([]byte(request), time.Time{}.Add(s+time.Duration(i)*8*s))
-	}
-	h := judge.History{held("a#2", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 7*s)}
+	conn.Sent([]byte("GET job\n"), time.Time{}.Add(acquires))
+	conn.Sent([]byte("DEL job\n"), time.Time{}.Add(wakes))
+	conn.Sent([]byte("TTL job\n"), time.Time{}.Add(afterTheStory))
+
+	h := judge.History{held("a#2", "one", acquires, acquires, holdEnds), held("b", "two", rivalAcquires, rivalAcquires, rivalEnds)}
+	pause := FaultRecord{AtMillis: isPaused.Milliseconds(), Millis: (wakes - isPaused).Milliseconds(), Kind: fault.PauseClient, Client: "a"}
 	out := Result{
-		Scenario: "pause", History: h, Judged: judge.Judge(h, judge.Options{}), NodeNames: []string{"n1"},
-		Faults: []FaultRecord{{AtMillis: 2000, Millis: 7000, Kind: fault.PauseClient, Client: "a"}},
+		Scenario: "pause", History: h, Judged: judge.Judge(h, judge.Options{}), NodeNames: []string{"n1"}, Faults: []FaultRecord{pause},
 	}
 	out.setViolations(out.Judged, worklog.Seconds)
-	r.addRequests(&out)
 
+	r.addRequests(&out)
 	v := out.Violations[0]
-	require.Len(t, v.Requests, 2)
-	require.Equal(t, "DEL job", v.Requests[1].Command)
-	require.Equal(t, "a#2", v.Story[1].Client)
+
+	var commands []string
+	for _, request := range v.Requests {
+		commands = append(commands, request.Command)
+	}
+	require.Equal(t, []string{"GET job", "DEL job"}, commands, "the requests up to the end of the first hold")
+
+	// The fault's record names only the client. Its step names the copy that had sent requests by then.
+	require.Len(t, v.Story, 3, "the first hold, the pause and the rival's hold")
+	pauseStep := v.Story[1]
+	require.True(t, pauseStep.Fault)
+	require.Equal(t, "a#2", pauseStep.Client)
 }
 
 func TestRequests_MarkTheFirstAfterARecordedPause(t *testing.T) {
@@ -58,26 +80,41 @@ func TestRequests_MarkTheFirstAfterARecordedPause(t *testing.T) {
 }
 
 func TestAStorySaysWhyItHasNoRequests(t *testing.T) {
+	const hasLines, isPartial = false, false
 	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, testbed: new(testbed.Testbed)}
-	require.Contains(t, r.noteOnRequests(false, false), "only in scenarios")
+	require.Equal(t, "requests are shown only in scenarios, where each copy has its own proxies", r.noteOnRequests(hasLines, isPartial))
+
+	// A scenario records the requests.
 	r.traffic = wire.NewRecorder(wire.Options{})
-	require.Empty(t, r.noteOnRequests(false, false))
-	r.traffic.Open("a", 0).Sent([]byte("\x16\x03"), time.Now())
-	require.Contains(t, r.noteOnRequests(false, false), "TLS")
+	require.Empty(t, r.noteOnRequests(hasLines, isPartial))
+
+	const startOfTLSHandshake = "\x16\x03"
+	r.traffic.Open("a", 0).Sent([]byte(startOfTLSHandshake), time.Now())
+	require.Equal(t, "requests over TLS, or not in RESP, cannot be seen", r.noteOnRequests(hasLines, isPartial))
+
 	r.c.Deployment = testbed.Sentinel
-	require.Contains(t, r.noteOnRequests(false, false), "Sentinel")
+	require.Equal(t, "a program's requests to Sentinel groups or a Cluster cannot be seen", r.noteOnRequests(hasLines, isPartial))
 }
 
+// A story goes on until the earlier hold ends, so it has a fault that began after the overlap, but none after that end.
 func TestAStoryHasTheFaultsAmongItsRequests(t *testing.T) {
-	const s = time.Second
-	h := judge.History{held("a", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 6*s)}
+	const (
+		acquires      = 1 * time.Second
+		rivalAcquires = 5 * time.Second
+		rivalIsPaused = 6 * time.Second
+		holdEnds      = 10 * time.Second // and with it the story
+		afterTheStory = 11 * time.Second
+	)
+	h := judge.History{held("a", "one", acquires, acquires, holdEnds), held("b", "two", rivalAcquires, rivalAcquires, rivalIsPaused)}
 	out := Result{Scenario: "stall-renewal", History: h, Faults: []FaultRecord{
-		{AtMillis: 6000, Millis: 5000, Kind: fault.PauseClient, Client: "b"},
-		{AtMillis: 11000, Millis: 1000, Kind: fault.PauseClient, Client: "a"},
+		{AtMillis: rivalIsPaused.Milliseconds(), Millis: 5000, Kind: fault.PauseClient, Client: "b"},
+		{AtMillis: afterTheStory.Milliseconds(), Millis: 1000, Kind: fault.PauseClient, Client: "a"},
 	}}
+
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 
 	story := out.Violations[0].Story
-	require.Len(t, story, 3)
-	require.Contains(t, story[2].Text, "b: a client process is paused")
+	require.Len(t, story, 3, "both holds and the rival's pause")
+	lastStep := story[len(story)-1]
+	require.Contains(t, lastStep.Text, "b: a client process is paused")
 }

@@ -136,24 +136,30 @@ func TestACancelledRunLeavesNothingBehind(t *testing.T) {
 }
 
 func TestRunRefusesInvalidConfigs(t *testing.T) {
-	for _, c := range []Config{
-		{},
-		{Nodes: 16},
-		{Nodes: 3, Scenarios: []string{"hope"}},
-		{Nodes: 3, Scenarios: []string{"failover"}},
-		{Nodes: 5, URLs: []string{"a:1"}},
-		{Nodes: 5, Profile: "hope"},
-		{URLs: []string{"a:1", "b:1", "c:1"}, Profile: Beyond},
-		{URLs: []string{"a:1", "b:1", "c:1"}, Profile: BeyondDeletes, NodeCommand: "true"},
-		{Nodes: 5, NodeCommand: "true"},
-		{Nodes: 5, For: time.Second},
-		{Nodes: 5, Deployment: "hope"},
-		{URLs: []string{"a:1", "b:1", "c:1"}, Deployment: testbed.Cluster},
-		{Nodes: 3, Deployment: testbed.Sentinel, Profile: BeyondClock},
-		{URLs: []string{"hope://a"}},
+	dir := t.TempDir() // in which no server listens
+	urls := []string{"unix://" + dir + "/a", "unix://" + dir + "/b", "unix://" + dir + "/c"}
+
+	for _, c := range []struct {
+		config Config
+		says   string
+	}{
+		{Config{}, "set either self-hosted servers or URLs"},
+		{Config{Nodes: 16}, "16 nodes are more than 15"},
+		{Config{Nodes: 3, Scenarios: []string{"hope"}}, `"hope" is not a scenario`},
+		{Config{Nodes: 3, Scenarios: []string{"failover"}}, "the scenario failover needs"},
+		{Config{Nodes: 5, URLs: urls[:1]}, "set either self-hosted servers or URLs"},
+		{Config{Nodes: 5, Profile: "hope"}, `unknown profile "hope"`},
+		{Config{URLs: urls, Profile: Beyond}, "so it needs self-hosted servers"},
+		{Config{URLs: urls, Profile: BeyondDeletes, NodeCommand: "true"}, "so it needs self-hosted servers"},
+		{Config{Nodes: 5, NodeCommand: "true"}, "a command for node faults needs URLs"},
+		{Config{Nodes: 5, For: time.Second}, "a run needs a length of 2s"},
+		{Config{Nodes: 5, Deployment: "hope"}, `unknown deployment "hope"`},
+		{Config{URLs: urls, Deployment: testbed.Cluster}, "a deployment can be chosen only for self-hosted servers"},
+		{Config{Nodes: 3, Deployment: testbed.Sentinel, Profile: BeyondClock}, "needs plain masters"},
+		{Config{URLs: []string{"hope://" + dir}}, "scheme"},
 	} {
-		_, err := Run(t.Context(), c)
-		require.Error(t, err, "%+v", c)
+		_, err := Run(t.Context(), c.config)
+		require.ErrorContains(t, err, c.says, "%+v", c.config)
 	}
 }
 
@@ -176,11 +182,11 @@ func TestHoldsAndTheTimesBetween(t *testing.T) {
 
 	var r Result
 	r.measure(h)
-	require.Equal(t, Latency{1, 20, 20, 20}, r.Handover)
-	require.Equal(t, Latency{1, 100, 100, 100}, r.Loss)
+	require.Equal(t, Latency{1, 20, 20, 20}, r.Handover, "from a's release to b's grant")
+	require.Equal(t, Latency{1, 100, 100, 100}, r.Loss, "from the end of b's lease to c's grant")
 	require.Equal(t, 2, r.Losses)
 
 	holds := Holds(h)
 	require.Equal(t, Hold{"c-b", "n", "b", 40 * ms, 70 * ms, 800 * ms, false}, holds[1])
-	require.Equal(t, 990*ms, holds[3].To)
+	require.Equal(t, 990*ms, holds[3].To, "d's hold ends with its loss")
 }

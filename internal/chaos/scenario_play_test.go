@@ -41,6 +41,7 @@ func endingOf(err error) string {
 func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
 	twoLines := holdOf("b.1", 10, 30)
 	twoLines.Proven = twoLines.First
+
 	for name, c := range map[string]struct {
 		holds   []worklog.Hold
 		ending  string
@@ -55,6 +56,7 @@ func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
 	} {
 		a := attemptOf(fault.PauseClient, 15, c.holds...)
 		require.Equal(t, c.ending, endingOf(cmp.Or(a.checkLongHold(), a.checkLoss())), name)
+
 		without, _ := a.withoutHolder()
 		require.InDelta(t, c.without, without.Seconds(), 0.001, name)
 	}

@@ -19,6 +19,7 @@ func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
 	violated := outcome{run: Result{Verdict: Violated}}
 	inconclusive := outcome{run: Result{Verdict: Nothing}}
 	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true}}
+
 	for name, c := range map[string]struct {
 		plays                [][]outcome
 		want                 Verdict

@@ -46,7 +46,7 @@ func TestADurationNeedsItsUnit(t *testing.T) {
 	for _, args := range [][]string{{"--ttl", "300", "check"}, {"--ttl", "1700000000", "check"}, {"--max-ttl", "x", "check"}} {
 		r := call(t, nil, args...)
 		require.Equal(t, 64, r.code)
-		require.Contains(t, r.err, "unit")
+		require.Contains(t, r.err, args[0]+`: "`+args[1]+`" is not a duration: write a number and its unit`)
 	}
 	require.Equal(t, 64, call(t, []string{"REDLOCK_TTL=300"}, "check").code)
 }
@@ -128,11 +128,14 @@ func TestInspect_ShowsEveryMixOfAnswers(t *testing.T) {
 					require.NoError(t, admin.Set(t.Context(), "lock:job", token, time.Minute).Err())
 				}
 			}
+
 			r := call(t, f.env, "--json", "inspect", "job")
 			require.Equal(t, c.code, r.code, r.err)
 			var s statusJSON
 			require.NoError(t, json.Unmarshal([]byte(r.out), &s))
 			require.Equal(t, c.verdict, s.Verdict)
+
+			// Each node's key is shown too, whatever the verdict.
 			for i, n := range s.Nodes {
 				require.Equal(t, c.tokens[i], n.Token)
 				require.Equal(t, n.Token != "", n.Left != "", "how long it lives there")

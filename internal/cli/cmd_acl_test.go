@@ -19,6 +19,8 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 	line, _, _ := strings.Cut(rules.out, "\n")
 	_, given, ok := strings.Cut(line, "resetkeys")
 	require.True(t, ok, line)
+
+	// Each server gets a user with the printed rules and nothing else.
 	var admins []*redis.Client
 	var nodes []string
 	for _, addr := range f.addrs() {
@@ -32,6 +34,7 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 		admins = append(admins, admin)
 		nodes = append(nodes, "redis://locker:p@"+addr)
 	}
+
 	env := append(slices.Clone(f.env[1:]), "REDLOCK_NODES="+strings.Join(nodes, ","))
 	good := func(args ...string) said {
 		t.Helper()
@@ -39,15 +42,19 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 		require.Zero(t, got.code, "%v: %s%s", args, got.out, got.err)
 		return got
 	}
+
 	good("init")
 	good("check")
 	good("run", "x", "--", "true")
 	require.Contains(t, call(t, env, "inspect", "x").out, "x: free")
+
+	// A key without a TTL gives break something to remove.
 	const token = "0123456789abcdef0123456789abcdef"
 	for _, admin := range admins {
 		require.NoError(t, admin.Set(t.Context(), "lock:x", token, 0).Err())
 	}
 	good("break", "--yes", "--token", token, "x")
+
 	for _, admin := range admins {
 		require.Zero(t, admin.Exists(t.Context(), "lock:x").Val())
 		log, err := admin.ACLLog(t.Context(), 10).Result()

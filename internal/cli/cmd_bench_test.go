@@ -22,10 +22,12 @@ import (
 func TestBench_OnTheUsersNodes(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)
+
 	r := call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "--node-timeout", "500ms", "bench", "--for", "1s", "--callers", "8", "--fencing")
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
 	var out benchJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &out))
+
 	require.Equal(t, 3, out.Nodes)
 	require.Equal(t, "1s", out.TTL)
 	require.Equal(t, pointerTo(int64(1000)), out.TTLMS)
@@ -38,6 +40,8 @@ func TestBench_OnTheUsersNodes(t *testing.T) {
 		require.LessOrEqual(t, row.P50, row.P90, row.What)
 		require.LessOrEqual(t, row.P99, row.Max, row.What)
 	}
+
+	// The locks leave no key, and only a bounded number of fencing counters.
 	for i, s := range f.servers {
 		require.Eventually(t, func() bool { return len(f.keys(t, i)) == 0 }, 10*time.Second, 10*time.Millisecond, "nothing of a lock is left")
 		c := redis.NewClient(&redis.Options{Addr: s.Addr()})

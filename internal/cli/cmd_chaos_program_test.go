@@ -75,6 +75,7 @@ func TestChaosSaysWhatIsWrongWithAProgram(t *testing.T) {
 func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 	testmain.Long(t)
 	const lock = `until [ "$(redis-cli -u redis://$REDLOCK_NODES set job 1 nx)" = OK ]; do sleep 0.1; done; `
+
 	for name, c := range map[string]struct{ scenario, script, says string }{
 		"it never locks":     {"pause", `echo waiting >&2; sleep 600`, "the program never locked"},
 		"one line for each":  {"pause", `while n=$((n+1)); do echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; sleep 0.1; done`, "has only one line"},
@@ -101,6 +102,7 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			r := underChaos(t, c.script, "--scenario", c.scenario)
 			require.Equal(t, 1, r.code)
 			require.Contains(t, r.out+r.err, c.says)
@@ -271,10 +273,12 @@ func TestChaosJudgesAFile(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "log"), []byte(text), 0o600))
+
 		r := call(t, nil, "chaos", "--judge", filepath.Join(dir, "log"), "--html", filepath.Join(dir, "report.html"))
 		require.Equal(t, c.code, r.code, text)
 		require.Contains(t, r.out+r.err, c.says)
 	}
+
 	require.Contains(t, call(t, nil, "chaos", "--judge", "/no/such/log").err, "no such file")
 	require.Contains(t, call(t, nil, "chaos", "--judge", "-", "--json").out, `"verdict": "nothing shown"`)
 }

@@ -182,5 +182,6 @@ func TestChaos_RefusesBadFlags(t *testing.T) {
 		r := call(t, nil, args...)
 		require.Equal(t, 64, r.code, "%q: %s", args, r.err)
 	}
+
 	require.Equal(t, 1, call(t, nil, "chaos", "--html", "/no/such/folder/x.html").code, "told before the attack")
 }

@@ -77,6 +77,7 @@ func TestUnsafeTestMode(t *testing.T) {
 
 func TestCheckSeal_NeedsTheSettingsIfNoNodeHasASeal(t *testing.T) {
 	f := longFleet(t)
+	// The cases run in order, and each finds the seals that the one before has left.
 	for _, c := range []struct {
 		emptied              int
 		flags, env, says, is string
@@ -94,8 +95,10 @@ func TestCheckSeal_NeedsTheSettingsIfNoNodeHasASeal(t *testing.T) {
 		for _, server := range f.servers[:c.emptied] {
 			require.NoError(t, server.Restart(t.Context(), true))
 		}
+
 		r := call(t, f.withoutTTLs(strings.Fields(c.env)...), strings.Fields("check --seal "+c.flags)...)
 		require.Regexp(t, c.says, r.err, c)
+
 		if c.is == "" {
 			require.Equal(t, exitFailed, r.code, c)
 			require.Empty(t, f.seal(t, 0), c)
@@ -104,6 +107,7 @@ func TestCheckSeal_NeedsTheSettingsIfNoNodeHasASeal(t *testing.T) {
 		require.Equal(t, exitOK, r.code, c)
 		require.Contains(t, f.seal(t, 0), c.is, c)
 	}
+
 	require.Equal(t, exitUsage, call(t, f.env, "check", "--no-defaults").code)
 }
 

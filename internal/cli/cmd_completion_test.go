@@ -40,12 +40,14 @@ func TestCompletionCandidates(t *testing.T) {
 		var out, errs strings.Builder
 		args := strings.Split("__complete "+line, " ")
 		require.Zero(t, Run(t.Context(), args, []string{"REDLOCK_TTL=wrong"}, nil, &out, &errs), errs.String())
+
 		var got []string
 		for candidate := range strings.Lines(out.String()) {
 			got = append(got, strings.Fields(candidate)[0])
 		}
 		require.Equal(t, want, strings.Join(got, " "), line)
 	}
+
 	require.Equal(t, exitUsage, call(t, nil, "__complete").code)
 	require.Equal(t, exitUsage, call(t, nil, "completion", "csh").code)
 }
@@ -64,15 +66,19 @@ func TestCompletionInRealShells(t *testing.T) {
 			testmain.NeedProgram(t, "tmux")
 			testmain.NeedProgram(t, name)
 			testmain.NeedCommand(t, "bash-completion", "test -e "+bashCompletion)
+
+			// The shell finds the test binary as redlock, and a file to complete.
 			dir := t.TempDir()
 			testmain.WriteProgram(t, filepath.Join(dir, "redlock"), "#!/bin/sh\n"+strings.Join(asCommand, " ")+" exec '"+os.Args[0]+"' \"$@\"\n")
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "backup.sh"), nil, 0o600))
+
 			tmux := func(args ...string) (string, error) {
 				cmd := exec.Command("tmux", append([]string{"-S", "socket", "-f", os.DevNull}, args...)...)
 				cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=/nonexistent", "SHELL=/bin/sh", "LANG=C.UTF-8"}
 				out, err := cmd.CombinedOutput()
 				return string(out), err
 			}
+
 			types := func(want string, keys ...string) {
 				t.Helper()
 				out, err := tmux(append([]string{"send-keys"}, keys...)...)
@@ -82,10 +88,13 @@ func TestCompletionInRealShells(t *testing.T) {
 					assert.Contains(c, screen, want)
 				}, waitFor, tick)
 			}
+
 			out, err := tmux("new-session", "-d", shell.start)
 			require.NoError(t, err, out)
 			t.Cleanup(func() { _, _ = tmux("kill-server") })
 			types("it is loaded", shell.setup+"; "+examples["completion"][i].term+"; echo it is 'loaded'", "Enter")
+
+			// Tab completes a command, a flag, a flag's value and a file.
 			types("redlock inspect", "redlock ins", "Tab")
 			types("redlock run --once-per", "C-u", "redlock run --onc", "Tab")
 			types("redlock chaos --as sentinel", "C-u", "redlock chaos --as se", "Tab")

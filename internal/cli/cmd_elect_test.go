@@ -85,11 +85,14 @@ func TestElect_CampaignsAgainAfterALoss(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
+
 	a := elect(t, f, leads)
 	first := a.number(t)
 	e := a.event(t)
 	require.Equal(t, "elected", e.Event)
 	require.EqualValues(t, first, e.Fence)
+
+	// The leader's lock is broken.
 	token := call(t, f.env, "--json", "inspect", "boss")
 	var status struct{ Token string }
 	require.NoError(t, json.Unmarshal([]byte(token.out), &status))
@@ -97,9 +100,12 @@ func TestElect_CampaignsAgainAfterALoss(t *testing.T) {
 	e = a.event(t)
 	require.Equal(t, "lost", e.Event)
 	require.NotEmpty(t, e.Reason)
+
+	// It is elected again, with a greater fencing token.
 	second := a.number(t)
 	require.Greater(t, second, first)
 	require.EqualValues(t, second, a.event(t).Fence)
+
 	require.NoError(t, a.cmd.Process.Signal(syscall.SIGINT))
 	require.Equal(t, 130, a.code())
 	f.free(t)

@@ -110,27 +110,32 @@ func startServers(t *testing.T, n int) (nodes string, hosts *strings.Replacer) {
 func TestEveryExampleRuns(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
 	for command, rows := range examples {
 		t.Run(command, func(t *testing.T) {
 			s := stages[command]
 			for _, program := range s.needs {
 				testmain.NeedProgram(t, program)
 			}
+
 			var lines strings.Builder
 			for _, example := range rows {
 				if !waitsForAFailover(example.term) || testmain.Release(t) {
 					fmt.Fprintln(&lines, inItsShell(example.term))
 				}
 			}
+
 			dir := examplesFolder(t)
 			nodes, hosts := startServers(t, s.servers)
 			script := s.before + hosts.Replace(strings.NewReplacer(s.quick...).Replace(lines.String()))
+
 			cmd := exec.CommandContext(t.Context(), "bash", "-ex", "-o", "pipefail", "-c", script)
 			cmd.Dir = dir
 			cmd.Env = slices.Concat(os.Environ(), asCommand, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "TMPDIR=" + dir})
 			if nodes != "" {
 				cmd.Env = append(cmd.Env, "REDLOCK_NODES="+nodes, "REDLOCK_NODE_TIMEOUT=250ms")
 			}
+
 			out, err := cmd.CombinedOutput()
 			require.NoError(t, err, "%s", out)
 		})

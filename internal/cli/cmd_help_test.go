@@ -90,7 +90,13 @@ func TestEveryExampleParses(t *testing.T) {
 }
 
 func TestExamplesRejectBadInput(t *testing.T) {
-	for _, line := range []string{"redlock ls --job", "redlock top --every 5", "redlock break x", "redlock run x true", "redlok ls"} {
-		require.Error(t, parseExample(t, line), line)
+	for line, want := range map[string]string{
+		"redlock ls --job":      "unknown flag --job",
+		"redlock top --every 5": `"5" is not a duration`,
+		"redlock break x":       "missing flags: --token",
+		"redlock run x true":    "unexpected argument true",
+		"redlok ls":             "unexpected argument", // redlock is not called, which leaves one empty argument
+	} {
+		require.ErrorContains(t, parseExample(t, line), want, line)
 	}
 }

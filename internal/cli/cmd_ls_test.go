@@ -95,6 +95,7 @@ func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 	now := time.Date(2026, 12, 23, 4, 5, 6, 0, time.Local)
 	since := now.Add(-90 * time.Second)
 	waiting := []redlock.Waiting{{Label: "web\x1b[2J\u202e1", Since: now, Callers: 200}, {Process: "0123456789", Since: since, Callers: 1, Fair: true}}
+
 	for what, c := range map[string]struct {
 		s    redlock.Status
 		want []string

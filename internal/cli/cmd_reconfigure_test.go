@@ -53,6 +53,7 @@ type sides struct {
 func (s *sides) work(ctx context.Context, me int, l *redlock.Locker) {
 	for ctx.Err() == nil {
 		lease, err := l.Acquire(ctx, "x", redlock.WithWait(20*time.Millisecond))
+
 		s.mu.Lock()
 		s.last[me] = err
 		if err == nil {
@@ -66,11 +67,13 @@ func (s *sides) work(ctx context.Context, me int, l *redlock.Locker) {
 		if err != nil {
 			continue
 		}
+
 		select {
 		case <-lease.Context().Done():
 		case <-time.After(400 * time.Millisecond):
 		case <-ctx.Done():
 		}
+
 		s.mu.Lock()
 		s.holds[me] = nil
 		s.mu.Unlock()

@@ -52,6 +52,7 @@ func TestASignalEndsTheWaitOfARelease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	bothPrefixes := func(t *testing.T) *fleet { return prefixedFleet(t, "", "", "lock:") }
+
 	for name, c := range map[string]struct {
 		fleet func(*testing.T) *fleet
 		args  string

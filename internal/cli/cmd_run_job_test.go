@@ -205,6 +205,7 @@ func TestRunRerun_RecordsEachOutcomeUntilASuccess(t *testing.T) {
 func TestOutcomesAtMaxHold(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
+
 	const limit = 2 * time.Second
 	for _, c := range []struct {
 		name, text string
@@ -221,10 +222,13 @@ func TestOutcomesAtMaxHold(t *testing.T) {
 			t.Parallel()
 			f, end := longFleet(t), filepath.Join(t.TempDir(), "end")
 			wait, pid, _ := started(t, f, strings.ReplaceAll(c.text, "END", end), "--once-per", "1h", "--rerun", "--max-hold", limit.String(), fmt.Sprint("--all=", c.all))
+
+			// redlock is suspended until the limit has passed. Meanwhile the commands that wait for the file end.
 			require.NoError(t, posix.Kill(pid, posix.SIGSTOP))
 			require.NoError(t, os.WriteFile(end, nil, 0o600))
 			time.Sleep(limit)
 			require.NoError(t, posix.Kill(pid, posix.SIGCONT))
+
 			require.Equal(t, c.code, wait())
 			require.Equal(t, c.result, f.history(t)[0].result())
 		})
@@ -299,6 +303,7 @@ func TestWhyOverdue(t *testing.T) {
 	hourly, err := crontab.Parse("@hourly", time.UTC)
 	require.NoError(t, err)
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+
 	for i, c := range []struct {
 		cmd        runCmd
 		since, now time.Duration // after noon

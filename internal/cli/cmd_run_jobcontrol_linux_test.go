@@ -53,12 +53,15 @@ func newConsole(t *testing.T, cmd *exec.Cmd) *console {
 		}
 	}))
 	require.NoError(t, err)
+
+	// The command leads a new session, with the other end as its controlling terminal.
 	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	require.NoError(t, cmd.Start())
 	require.NoError(t, tty.Close())
+
 	c := &console{t: t, cmd: cmd, keys: keys}
 	read := make(chan struct{})
 	go func() {
@@ -73,6 +76,7 @@ func newConsole(t *testing.T, cmd *exec.Cmd) *console {
 			}
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // its jobs get a hangup from the terminal
 		_ = cmd.Wait()
@@ -177,6 +181,7 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	c := newShell(t, f)
+
 	loop := "for i in 1 2 3; do $redlock run job -- sh -c 'echo turn-$0; exec sleep 100' $i; done"
 	piped := "for i in 1 2 3; do echo | $redlock run job -- sh -c 'echo turn-$0; exec sleep 100' $i; done"
 	elected := strings.Replace(loop, "run", "elect", 1)
@@ -184,6 +189,8 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 	if testmain.Short(t) {
 		lines = lines[:2]
 	}
+
+	// Ctrl-C during the command ends the whole loop, so that no second turn begins.
 	for _, line := range lines {
 		c.types(line + "\n")
 		c.sees("turn-1")
@@ -192,6 +199,7 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 		c.types("echo end-$?\n")
 		require.NotContains(t, c.sees("end-130"), "turn-2", line)
 	}
+
 	// Ctrl-Z and Ctrl-C also work during the wait for the lock.
 	release := f.hold(t, "job")
 	c.types("$redlock run job -- true\n")
@@ -204,6 +212,8 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 	c.types(ctrlC)
 	c.sees("> ")
 	require.Eventually(t, func() bool { return !f.waitedFor(t) }, waitFor, tick)
+
+	// Ctrl-C during the wait ends a loop too.
 	c.types("for i in 1 2 3; do echo turn-$i; $redlock run job -- true; done\n")
 	c.sees("turn-1")
 	require.Eventually(t, func() bool { return f.waitedFor(t) }, waitFor, tick)
@@ -297,15 +307,19 @@ func TestRun_CommandOfASuspendedRedlockGetsOneTERM(t *testing.T) {
 	kill := func() { _ = cmd.Process.Kill() } // its watchdog ends the command, and with it every read below
 	defer kill()
 	defer time.AfterFunc(time.Minute, kill).Stop()
+
 	_, err = fmt.Fscanln(out)
 	require.NoError(t, err)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // passed on once the watchdog knows the command
 	var pid int
 	_, err = fmt.Fscanln(out, &pid)
 	require.NoError(t, err)
+
+	// The command ends while redlock is suspended.
 	require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
 	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
+
 	told, err := io.ReadAll(out)
 	require.NoError(t, err)
 	_ = cmd.Wait()

@@ -57,6 +57,7 @@ func TestNestedRunReportsASkipDespiteInheritedVariables(t *testing.T) {
 	f := longFleet(t)
 	release := f.hold(t, "repository")
 	defer release()
+
 	for i, c := range []struct {
 		variables, flags, line string
 		code                   int
@@ -81,5 +82,6 @@ func TestNestedRunReportsASkipDespiteInheritedVariables(t *testing.T) {
 		require.Equal(t, c.code, r.code, "%+v: %s", c, r.err)
 		require.Equal(t, c.says, r.err != "", "%+v: %s", c, r.err)
 	}
+
 	require.Equal(t, exitLost, f.nested(t, "REDLOCK_EXIT_LOST=0", "run --once-per 1h stopped", `"$0" run --max-hold 100ms other -- sleep 100`).code)
 }

@@ -183,12 +183,15 @@ func TestRun_DoesNotForwardATERMThatAllProcessesGot(t *testing.T) {
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
+
 	lines := bufio.NewReader(out)
 	var command int
 	_, err = fmt.Fscanln(lines, &command)
 	require.NoError(t, err)
 	children := childrenOf(t, cmd.Process.Pid)
 	require.Len(t, children, 1, "the watchdog")
+
+	// The command, redlock and the watchdog each get a TERM.
 	require.NoError(t, syscall.Kill(command, syscall.SIGTERM))
 	_, err = lines.ReadString('\n') // the command has handled this TERM, so a second cannot merge with it
 	require.NoError(t, err)
@@ -200,6 +203,8 @@ func TestRun_DoesNotForwardATERMThatAllProcessesGot(t *testing.T) {
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGCONT))
 		require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 	}
+
+	// At WINCH the command prints how many TERMs it got.
 	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // bash would handle a pending TERM first, since its number is lower
 	times, err := io.ReadAll(lines)
 	require.NoError(t, err)

@@ -36,15 +36,18 @@ func started(t *testing.T, f *fleet, text string, flags ...string) (wait func() 
 	if trap, rest, ok := strings.Cut(text, "; while"); ok && strings.HasPrefix(trap, "trap ") {
 		first, text = trap+"\n", "while"+rest
 	}
+
 	args := append(append([]string{"run"}, flags...), "job", "--", script(t, first+"echo $$\n"+text))
 	cmd := process(t, f.env, args...)
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
+
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	child, err = strconv.Atoi(strings.TrimSpace(line))
 	require.NoError(t, err)
+
 	return func() int {
 		_, _ = io.Copy(io.Discard, out)
 		_ = cmd.Wait()
@@ -176,10 +179,19 @@ func TestRun_ArgumentsAndStreams(t *testing.T) {
 	require.Equal(t, "through", string(out))
 	require.Equal(t, "aside\n", aside.String())
 
-	for _, bad := range [][]string{{"run", "job"}, {"run", "job", "--"}, {"run", "job", "--", ""}, {"run", "--", "true"}, {"run", "job", "true"}} {
-		r := call(t, f.env, bad...)
-		require.Equal(t, 64, r.code, "%q", bad)
-		require.NotEmpty(t, r.err)
+	for _, bad := range []struct {
+		args []string
+		says string
+	}{
+		{[]string{"run", "job"}, "no command; put it after --"},
+		{[]string{"run", "job", "--"}, "no command; put it after --"},
+		{[]string{"run", "job", "--", ""}, "no command; put it after --"},
+		{[]string{"run", "--", "true"}, `expected "<name>"`},
+		{[]string{"run", "job", "true"}, "unexpected argument true; the command to run goes after --"},
+	} {
+		r := call(t, f.env, bad.args...)
+		require.Equal(t, exitUsage, r.code, "%q", bad.args)
+		require.Contains(t, r.err, bad.says, "%q", bad.args)
 	}
 }
 
@@ -279,6 +291,7 @@ func TestRun_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
+
 	var wg sync.WaitGroup
 	codes := make(chan int, 4)
 	for _, late := range []time.Duration{0, 20 * time.Millisecond, 50 * time.Millisecond, 90 * time.Millisecond} {
@@ -289,6 +302,7 @@ func TestRun_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
 	}
 	wg.Wait()
 	close(codes)
+
 	var all []int
 	for c := range codes {
 		all = append(all, c)

@@ -33,10 +33,12 @@ func TestAWaiterIsNotToldOfItsOwnAttempt(t *testing.T) {
 			lease, err := l.Acquire(t.Context(), "job", redlock.WithLabel("me"))
 			require.NoError(t, err)
 			time.Sleep(c.heldBefore)
+
 			told := false
 			stop := (&app{ctx: t.Context()}).explainWait(l, "job", "me", func(redlock.Status) { told = true })
 			time.Sleep(c.end)
 			stop()
+
 			require.Equal(t, c.told, told, c.name)
 			require.NoError(t, lease.Release(t.Context()))
 		})

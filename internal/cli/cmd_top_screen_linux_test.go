@@ -18,12 +18,15 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 	f := longFleet(t)
 	defer f.hold(t, "backup")()
 	c := newShell(t, f)
+
 	size := &unix.Winsize{Row: 6, Col: 40}
 	raw, err := c.keys.SyscallConn()
 	require.NoError(t, err)
 	require.NoError(t, raw.Control(func(fd uintptr) { err = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, size) }))
 	require.NoError(t, err)
 	c.types("before=$(stty -g); export TERM=xterm\n")
+
+	// After q and after Ctrl-C, the screen and the terminal's modes are restored.
 	for _, end := range []string{"q", ctrlC} {
 		c.types("$redlock top --every 100ms; echo status $?\n")
 		c.sees(enterScreen)
@@ -34,6 +37,8 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 		c.types("[ $(stty -g) = $before ] && echo as\"\"before\n")
 		c.sees("asbefore")
 	}
+
+	// TERM restores the screen too.
 	c.types("sh -c 'echo \"pid=\"$$\";\"; exec \"$0\" top --every 100ms' $redlock; echo status $?\n")
 	shown := c.sees(enterScreen) // a signal before this would find nothing to undo
 	pid, err := strconv.Atoi(regexp.MustCompile(`pid=(\d+);`).FindStringSubmatch(shown)[1])
@@ -41,6 +46,8 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 	require.NoError(t, unix.Kill(pid, unix.SIGTERM))
 	c.sees(leaveScreen)
 	c.sees("status 143")
+
+	// A dumb terminal gets plain lines.
 	c.types("TERM=dumb $redlock top --count 1\n")
 	c.sees("voting=3/3 held=1")
 }

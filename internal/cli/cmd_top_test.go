@@ -37,6 +37,7 @@ func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 	f := longFleet(t)
 	defer f.hold(t, "backup")()
 	defer f.hold(t, "sale")()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
@@ -52,14 +53,17 @@ func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 			waiting.Go(func() { _, _ = l.Acquire(ctx, p.name, redlock.WithLabel(p.label)) })
 		}
 	}
+
+	const allCallers = 1 + 1 + 200
 	var j snapshotJSON
 	require.Eventually(t, func() bool {
 		j = snapshotJSON{}
-		return json.Unmarshal([]byte(call(t, f.env, "top", "--json", "--count", "1").out), &j) == nil && j.Callers == 202
+		return json.Unmarshal([]byte(call(t, f.env, "top", "--json", "--count", "1").out), &j) == nil && j.Callers == allCallers
 	}, waitFor, tick)
-	require.Equal(t, 3, j.Waiting)
+	require.Equal(t, 3, j.Waiting, "each Locker counts once")
 	require.Equal(t, "sale", j.Held[0].Name)
 	require.Equal(t, "web1", j.Held[0].Waiting[0].Label)
+
 	require.Regexp(t, `\nbackup .* 2, for \S+ +somebody +db\d, then 1 more\nsale .* 200, for \S+ +somebody +web1 \(200 callers\)\n`, call(t, f.env, "ls").out)
 	require.Regexp(t, `\n1 +1 +plain +\S+ +db\d\n2 +1 +plain +\S+ +db\d\n$`, call(t, f.env, "inspect", "backup").out)
 }

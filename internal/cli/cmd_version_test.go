@@ -21,6 +21,7 @@ func TestVersionOfEveryKindOfBuild(t *testing.T) {
 		return &debug.BuildInfo{Main: debug.Module{Version: version}, Settings: s}
 	}
 	checkout := setting("vcs.revision", "abc", "vcs.time", "2026-12-23T01:02:03Z", "vcs.modified", "true")
+
 	for what, c := range map[string]struct {
 		info              *debug.BuildInfo
 		release, revision string
@@ -37,6 +38,7 @@ func TestVersionOfEveryKindOfBuild(t *testing.T) {
 			c.want.Go, c.want.Platform = runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH
 			got := buildOf(c.info, c.release, c.revision)
 			require.Equal(t, c.want, got)
+
 			var b strings.Builder
 			got.print(&b)
 			require.Equal(t, c.text+runtime.Version()+" "+c.want.Platform+"\n", b.String())

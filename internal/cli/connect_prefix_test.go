@@ -159,17 +159,21 @@ func TestFromEnvChecksAnEmptyOrOddPrefixAgainstTheSeals(t *testing.T) {
 			for name, value := range newEnvironment(f.env) {
 				t.Setenv(name, value)
 			}
+
 			var log bytes.Buffer
 			l, err := redlock.FromEnv(redlock.WithLogger(logTo(&log)))
 			require.Equal(t, c.warns, log.Len() > 0)
 			if c.refusal != "" {
 				require.ErrorIs(t, err, redlock.ErrConfig)
 				require.ErrorContains(t, err, c.refusal)
+
+				// The refused prefix is accepted as an option.
 				l, err = redlock.FromEnv(redlock.WithKeyPrefix(c.variable))
 				require.NoError(t, err)
 				require.NoError(t, l.Close())
 				return
 			}
+
 			require.NoError(t, err)
 			defer l.Close()
 			_, err = l.TryAcquire(t.Context(), "job")

@@ -54,11 +54,15 @@ func TestOnlyReadingCommandsTakeTheMaxTTLFromTheSeals(t *testing.T) {
 		call(t, f.withoutTTLs(), strings.Fields(line)...)
 		require.Empty(t, f.seal(t, 2), line)
 	}
-	for _, line := range []string{"check --seal", "init", "reset --yes job", "run --wait 0s job -- true"} {
-		r := call(t, f.withoutTTLs(), strings.Fields(line)...)
-		require.NotZero(t, r.code, line)
-		require.Contains(t, r.err, "another setting", line)
-		require.Empty(t, f.seal(t, 2), line)
+
+	for _, c := range []struct {
+		line string
+		code int
+	}{{"check --seal", exitFailed}, {"init", exitConfig}, {"reset --yes job", exitConfig}, {"run --wait 0s job -- true", exitConfig}} {
+		r := call(t, f.withoutTTLs(), strings.Fields(c.line)...)
+		require.Equal(t, c.code, r.code, c.line)
+		require.Contains(t, r.err, "another setting", c.line)
+		require.Empty(t, f.seal(t, 2), c.line)
 	}
 }
 
@@ -66,6 +70,7 @@ func TestTheMaxTTLOfMostSealsCounts(t *testing.T) {
 	f := fleetOf(t, "1m", "2s")
 	ours := f.seal(t, 0)
 	with := func(old, text string) string { return strings.Replace(ours, old, text, 1) }
+
 	for name, seals := range map[string][3]string{
 		"an old snapshot": {with("|60000|", "|90000|"), ours, ours},
 		"not in force":    {with("strict|3|60000", "void|3|90000"), "nonsense", ours},
@@ -76,12 +81,14 @@ func TestTheMaxTTLOfMostSealsCounts(t *testing.T) {
 			require.NoError(t, c.Set(t.Context(), "redlock:seal:lock:", text, 0).Err())
 			require.NoError(t, c.Close())
 		}
+
 		a, err := read(t, f.withoutTTLs()...)
 		require.NoError(t, err)
 		a.ctx = t.Context()
 		l, err := a.observer()
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
+
 		require.Equal(t, duration(time.Minute), a.flags.MaxTTL, name)
 	}
 }

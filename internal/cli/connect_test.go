@@ -18,6 +18,7 @@ func TestCheck_NamesFlagsAndVariablesInConnectionAdvice(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()
+
 	for env, says := range map[string]string{
 		"REDLOCK_NODES=redis://S3CRET@" + server.Addr() + " REDLOCK_NODE_TIMEOUT=5s": "redis://:PASSWORD@HOST, with the colon, or in REDLOCK_PASSWORD",
 		"REDLOCK_NODES=" + silent.Addr().String():                                    "--node-timeout",
@@ -29,7 +30,10 @@ func TestCheck_NamesFlagsAndVariablesInConnectionAdvice(t *testing.T) {
 		require.Contains(t, text, says)
 		require.NotRegexp(t, `S3CRET|Options\.|TLSConfig|WithNodeTimeout`, text)
 	}
+
 	require.NotContains(t, call(t, nil, "check", "redis://S3CRET@h").err, "S3CRET")
+
+	// The advised form of the password works.
 	got := call(t, []string{"REDLOCK_NODES=redis://:S3CRET@" + server.Addr(), "REDLOCK_NODE_TIMEOUT=5s"}, "init")
 	require.Zero(t, got.code, got.err)
 }

@@ -29,6 +29,7 @@ func TestJSONFlag_PrintsFailuresAsObjects(t *testing.T) {
 		r := call(t, nil, c.args...)
 		require.Equal(t, c.status, r.code, "%q: %s", c.args, r.err)
 		require.NotRegexp(t, "(?m)^redlock: ", r.err, "%q: it is said once; what else is there is the log", c.args)
+
 		var out failureJSON
 		require.NoError(t, json.Unmarshal([]byte(r.out), &out), "%q: %s", c.args, r.out)
 		require.Equal(t, c.kind, out.Error.Kind, "%q", c.args)
@@ -88,6 +89,7 @@ func TestChaos_PrefersFlagsToVariablesWhenChoosingServers(t *testing.T) {
 			require.ErrorContains(t, err, "cannot be used together", c.what)
 			continue
 		}
+
 		require.NoError(t, err, c.what)
 		require.Equal(t, c.hosted, cfg.Nodes, c.what)
 		require.Equal(t, c.hosted == 0, len(cfg.URLs) == 3, c.what)

@@ -40,6 +40,7 @@ func TestEveryDurationFlagIsBounded(t *testing.T) {
 	t.Parallel()
 	parser, err := (&app{flags: &grammar{}}).parser()
 	require.NoError(t, err)
+
 	found := 0
 	for _, command := range append(parser.Model.Leaves(false), parser.Model.Node) {
 		for _, flag := range command.Flags {
@@ -50,6 +51,7 @@ func TestEveryDurationFlagIsBounded(t *testing.T) {
 			if kind.Kind() != reflect.Int64 || kind.PkgPath() == "" { // every type of duration is a named int64
 				continue
 			}
+
 			found++
 			for given, want := range map[time.Duration]time.Duration{
 				math.MinInt64: -clock.Horizon, -1: -1, 0: 0, 1: 1, clock.Longest + 1: clock.Longest + 1, math.MaxInt64: clock.Horizon,
@@ -59,5 +61,6 @@ func TestEveryDurationFlagIsBounded(t *testing.T) {
 			}
 		}
 	}
+
 	require.Greater(t, found, 15)
 }

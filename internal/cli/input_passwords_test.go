@@ -77,6 +77,8 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	require.NoError(t, os.WriteFile(file, []byte(secret), 0o600))
 	f := longFleet(t)
+
+	// These servers want another password, so that every login fails.
 	guarded := fleet{servers: redistest.Start(t, 3, redisproc.Options{})}
 	for _, addr := range guarded.addrs() {
 		c := redis.NewClient(&redis.Options{Addr: addr})
@@ -84,6 +86,8 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 		require.NoError(t, c.Close())
 	}
 	up := strings.Join(guarded.addrs(), ",")
+
+	// A failed connection shows no password.
 	for _, env := range [][]string{
 		{"REDLOCK_NODES=" + up, "REDLOCK_PASSWORD=" + secret},
 		{"REDLOCK_NODES=" + up, "REDLOCK_PASSWORD_FILE=" + file},
@@ -100,6 +104,8 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 			require.NotContains(t, r.err, "command line")
 		}
 	}
+
+	// Nor does a usage error.
 	for _, node := range []string{"redis://u:" + secret + "@h:1", "redis+sentinel://h:1/n?sentinel_password=" + secret} {
 		for _, args := range [][]string{{node, "check"}, {"--nodes", node, "--nonsense"}, {"--nodes", node, "--nodes", node, "inspect"}, {"--nodes=" + node, "check", node}} {
 			r := call(t, nil, args...)
@@ -107,6 +113,7 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 			require.NotContains(t, r.out+r.err, secret, args)
 		}
 	}
+
 	// A command that does run finds no password in its environment.
 	r := run(t, append(f.env, "REDLOCK_SENTINEL_PASSWORD="+secret, "REDLOCK_SENTINEL_PASSWORD_FILE="+file), "run", "x", "--", "env")
 	require.Equal(t, 0, r.code, r.err)

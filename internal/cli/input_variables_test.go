@@ -98,6 +98,7 @@ func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
 		for _, value := range values {
 			t.Setenv("REDLOCK_NODES", node)
 			t.Setenv(name, value)
+
 			a, command := read(t, os.Environ()...)
 			if command == nil {
 				a.given = map[string]bool{}
@@ -107,10 +108,12 @@ func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
 					require.NoError(t, l.Close())
 				}
 			}
+
 			l, service := redlock.FromEnv()
 			if service == nil {
 				require.NoError(t, l.Close())
 			}
+
 			require.Equal(t, command == nil, service == nil, "%s=%q: the command says %v, a service %v", name, value, command, service)
 		}
 		require.NoError(t, os.Unsetenv(name))

@@ -66,6 +66,7 @@ func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
 	admin, addr := usedServer(t, keys, 2*time.Millisecond)
 	env := []string{"REDLOCK_NODES=" + addr}
 	require.Equal(t, 0, call(t, env, "init", "--prefix", "lock:x:", "--force").code)
+
 	for _, c := range []struct {
 		line, says string
 		walks      int
@@ -84,6 +85,8 @@ func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
 		require.Equal(t, 0, got.code, "%s: %s", c.line, got.err)
 		require.Contains(t, got.out, c.says, c.line)
 		require.NotContains(t, got.err, "scanning", c.line)
+
+		// One walk over the keys takes a SCAN for each 1000 of them.
 		scans := 0
 		_, stats, _ := strings.Cut(admin.Info(t.Context(), "commandstats").Val(), "cmdstat_scan:")
 		_, _ = fmt.Sscanf(stats, "calls=%d", &scans) // there is no line without a call

@@ -112,11 +112,14 @@ func TestJSONDurationsAreAlsoGivenInMilliseconds(t *testing.T) {
 	lease, err := l.Acquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, lease.Release(t.Context())) }()
+
 	var all strings.Builder
 	for _, line := range []string{"ls", "ls --jobs", "top --count 1", "inspect job", "history job"} {
 		all.WriteString(call(t, f.env, append(strings.Fields(line), "--json")...).out)
 	}
 	require.NoError(t, encodeJSON(&all, jobOf(redlock.JobStatus{PauseLeft: time.Minute}, 1), ""))
+
+	// A match has a field's name and text, then the name and number of the field after it.
 	fields := regexp.MustCompile(`"(\w+)": ?"(\d[\d.hm]*s)"(?:,\s*"(\w+)": ?(\d+))?`).FindAllStringSubmatch(all.String(), -1)
 	require.Greater(t, len(fields), 10)
 	for _, field := range fields {
@@ -127,5 +130,6 @@ func TestJSONDurationsAreAlsoGivenInMilliseconds(t *testing.T) {
 		require.NoError(t, err)
 		require.InDelta(t, text, number, float64(time.Second), field[0])
 	}
+
 	require.Equal(t, int64(-1), *millis(-1), "a key without expiry")
 }

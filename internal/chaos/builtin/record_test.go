@@ -70,7 +70,8 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 
 	// What is broken elsewhere is no death.
 	_, err = ReadHistory(bytes.Replace(text, []byte(`{"c":"c/w1","k":"acquire","n":"n","t"`), []byte(`{"c":`), 1), 50)
-	require.Error(t, err)
+	require.ErrorContains(t, err, "history line ")
+
 	h, err = ReadHistory(nil, 50)
 	require.NoError(t, err)
 	require.Empty(t, h)

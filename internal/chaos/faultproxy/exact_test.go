@@ -66,6 +66,7 @@ func TestNoFaultIsByteExact(t *testing.T) {
 func TestFaultsThatLoseNothingAreByteExact(t *testing.T) {
 	const conns, size = 12, 400_000
 	p := start(t, echo(t).Addr().String())
+
 	stop := make(chan struct{})
 	var shakers sync.WaitGroup
 	shaker := func(seed int) {
@@ -85,18 +86,22 @@ func TestFaultsThatLoseNothingAreByteExact(t *testing.T) {
 			}
 		}
 	}
+
 	var all sync.WaitGroup
 	for i := range conns { // they connect before anything is refused
 		c := dial(t, p)
 		all.Go(func() { roundTrip(t, c, i, noise(i, size)) })
 	}
 	until(t, p, func(s Stats) bool { return s.Accepted == conns })
+
+	// The faults change until all data has made its round trip.
 	for i := range 2 {
 		shakers.Go(func() { shaker(i) })
 	}
 	all.Wait()
 	close(stop)
 	shakers.Wait()
+
 	p.Heal()
 	until(t, p, func(s Stats) bool { return s.Open == 0 })
 	want := Flow{Passed: conns * size}

@@ -90,18 +90,22 @@ func TestHold(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
 	client, server := b.connect(t, p)
+
 	p.Set(Fault{HoldUp: true, HoldDown: true})
 	send(t, client, "up")
 	send(t, server, "down")
-	until(t, p, func(s Stats) bool { return s.Up.Waiting == 2 && s.Down.Waiting == 4 })
+	until(t, p, func(s Stats) bool { return s.Up.Waiting == int64(len("up")) && s.Down.Waiting == int64(len("down")) })
+
+	// Only the direction that is no longer held delivers.
 	p.Set(Fault{HoldUp: true})
 	wants(t, client, "down")
 	send(t, server, "more")
 	wants(t, client, "more")
 	send(t, client, " to date")
 	require.NoError(t, client.CloseWrite())
-	until(t, p, func(s Stats) bool { return s.Up.Waiting == 10 })
+	until(t, p, func(s Stats) bool { return s.Up.Waiting == int64(len("up to date")) })
 	require.Zero(t, p.Stats().Up.Passed)
+
 	p.Heal()
 	got, err := io.ReadAll(server)
 	require.NoError(t, err)
@@ -178,11 +182,14 @@ func TestDelay(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
 	client, server := b.connect(t, p)
+
+	// Delayed data arrives late and in order, and the other direction still works.
 	for name, c := range map[string]struct {
 		f        Fault
 		from, to *net.TCPConn
 	}{"up": {Fault{DelayUp: late}, client, server}, "down": {Fault{DelayDown: late}, server, client}} {
 		p.Set(c.f)
+
 		began := time.Now()
 		var text strings.Builder
 		for i := range 50 {
@@ -192,12 +199,15 @@ func TestDelay(t *testing.T) {
 		}
 		wants(t, c.to, text.String())
 		require.GreaterOrEqual(t, time.Since(began), late, name)
+
 		send(t, c.to, "at once")
 		wants(t, c.from, "at once")
 	}
+
+	// Heal delivers what is still waiting.
 	p.Set(Fault{DelayDown: time.Hour})
 	send(t, server, "early")
-	until(t, p, func(s Stats) bool { return s.Down.Waiting == 5 })
+	until(t, p, func(s Stats) bool { return s.Down.Waiting == int64(len("early")) })
 	p.Heal()
 	wants(t, client, "early")
 }

@@ -39,6 +39,7 @@ func serve(t *testing.T) *backend {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	b := &backend{Listener: ln, conns: make(chan *net.TCPConn, 100)}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -50,6 +51,7 @@ func serve(t *testing.T) *backend {
 			b.conns <- c.(*net.TCPConn)
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = ln.Close()
 		<-done
@@ -102,6 +104,7 @@ func (p *Proxy) linked() bool {
 func echo(t *testing.T) *backend {
 	t.Helper()
 	b := serve(t)
+
 	var each sync.WaitGroup
 	stop := make(chan struct{})
 	served := make(chan struct{})
@@ -119,6 +122,7 @@ func echo(t *testing.T) *backend {
 			}
 		}
 	}()
+
 	t.Cleanup(func() { // before the listener ends, after the test's connections have
 		close(stop)
 		<-served

@@ -55,7 +55,9 @@ func TestReadNamesTheBadLine(t *testing.T) {
 		"long line":      {good + strings.Repeat(" ", maxLine), "longer than"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			// The comment and the empty line count, so the bad line is the fourth.
 			h, err := Read(strings.NewReader(good + "\n# a comment\n\n" + c.line + "\n" + good + "\n"))
+
 			require.ErrorContains(t, err, "line 4: ")
 			require.ErrorContains(t, err, c.want)
 			require.Len(t, h, 1, "what came before the bad line")
@@ -80,9 +82,13 @@ func TestReadTornAndFailing(t *testing.T) {
 }
 
 func TestWriteRefuses(t *testing.T) {
-	for _, o := range []Op{{}, {Client: "a\xff", Kind: Acquire, Name: "x", Outcome: Failed}} {
-		require.Error(t, History{o}.Write(io.Discard))
+	for want, o := range map[string]Op{
+		`operation 0: unknown kind ""`:      {},
+		`operation 0: "a\xff" is not UTF-8`: {Client: "a\xff", Kind: Acquire, Name: "x", Outcome: Failed},
+	} {
+		require.EqualError(t, History{o}.Write(io.Discard), want)
 	}
+
 	full := errors.New("full disk")
 	o := Op{Client: "a", Kind: Acquire, Name: "x", Outcome: Failed}
 	require.ErrorIs(t, History{o}.Write(writer(func([]byte) (int, error) { return 0, full })), full)
@@ -110,6 +116,7 @@ func FuzzRead(f *testing.F) {
 		f.Add(text)
 	}
 	f.Add([]byte(good + "\n" + good[:30]))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		h, _ := Read(bytes.NewReader(text))
 		var b bytes.Buffer
@@ -117,6 +124,7 @@ func FuzzRead(f *testing.F) {
 		back, err := Read(bytes.NewReader(b.Bytes()))
 		require.NoError(t, err)
 		require.Equal(t, h, back)
+
 		if len(h) < 12 { // the price of porcupine is another matter
 			_ = Judge(h, Options{Quiet: []Window{{0, 1000}}}).String()
 		}

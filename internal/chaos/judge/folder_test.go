@@ -44,6 +44,7 @@ func headerOf(t *testing.T, text []byte) header {
 func TestFolder(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.jsonl")
 	require.NoError(t, err)
+
 	seen, condemned, acquitted := make(map[string]bool), 0, 0
 	for _, file := range files {
 		name := filepath.Base(file)
@@ -53,18 +54,21 @@ func TestFolder(t *testing.T) {
 			want := headerOf(t, text)
 			h, err := Read(bytes.NewReader(text))
 			require.NoError(t, err)
+
 			v := Judge(h, want.options)
 			t.Log(v)
 			got := v.Rules()
 			slices.Sort(got)
 			require.Equal(t, want.rules, got)
 			require.Equal(t, len(want.rules) == 0, v.OK())
+
 			for _, x := range v.Violations {
 				seen[x.Rule] = true
 				require.NotEmpty(t, x.Name)
 				require.NotEmpty(t, x.Ops)
 				require.NotEmpty(t, x.Text)
 			}
+
 			switch {
 			case strings.HasPrefix(name, "condemn-"):
 				condemned++
@@ -77,6 +81,8 @@ func TestFolder(t *testing.T) {
 			}
 		})
 	}
+
+	// The folder has histories of both kinds, and each of these rules is broken by one.
 	require.GreaterOrEqual(t, condemned, 8)
 	require.GreaterOrEqual(t, acquitted, 6)
 	for _, r := range []string{RuleMalformed, RuleOverlap, RuleTrust, RuleFence, RuleLeftover, RuleProgress, RulePorcupine} {

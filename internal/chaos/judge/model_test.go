@@ -25,6 +25,7 @@ func usual(h History) (porcupine.Model, []porcupine.Operation) {
 	add := func(kind, token string, call, ret time.Duration) {
 		ops = append(ops, porcupine.Operation{Input: maybe{kind, token}, Call: int64(call), Return: int64(ret)})
 	}
+
 	l := indexHolds(h)
 	for i := range h {
 		switch o := &h[i]; {
@@ -38,6 +39,7 @@ func usual(h History) (porcupine.Model, []porcupine.Operation) {
 			add("extend", o.Token, o.Start, o.End)
 		}
 	}
+
 	return porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, in, _ any) (bool, any) {
@@ -92,18 +94,21 @@ func TestPiecesGetTheVerdictOfTheWholeHistory(t *testing.T) {
 		if a, b := next(h, rnd); seed%3 > 0 && a != nil {
 			h = mutations[[]string{"hold beyond", "second grant"}[seed%2]].mutate(h, rnd, a, b)
 		}
+
 		holds := indexHolds(h).byLock["n0"]
 		parts, n, ok := pieces(holds, 1+int(seed%20), noClient), 0, true
 		for _, p := range parts {
 			n += len(p.ops)
 			ok = ok && porcupine.CheckOperations(lockModel(p.holder), p.ops)
 		}
+
 		whole := operations(holds, noClient)
 		require.Len(t, whole, n)
 		require.Equal(t, porcupine.CheckOperations(lockModel(""), whole), ok, "seed %d", seed)
 		cuts += len(parts) - 1
 		said[ok]++
 	}
+
 	require.Greater(t, cuts, 50)
 	require.Greater(t, min(said[true], said[false]), 10)
 	t.Logf("%d cuts, %v", cuts, said)
@@ -138,8 +143,8 @@ func TestLongHistory(t *testing.T) {
 	require.Equal(t, 12, v.Clients)
 }
 
-// TestTimeout: forty that were granted in one call and were over at once have too
-// many orders to try them all, and two that hold at once make sure that none is right.
+// Forty holds that were granted during the same call and expired at once have too many orders to try them all. Two more
+// holds overlap, so that no order is right.
 func TestTimeout(t *testing.T) {
 	var h History
 	for i := range 40 {

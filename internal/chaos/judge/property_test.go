@@ -113,11 +113,13 @@ func TestMutatedHistoriesFail(t *testing.T) {
 					continue
 				}
 				tried++
+
 				bad := m.mutate(slices.Clone(h), rnd, a, b)
 				rnd.Shuffle(len(bad), func(i, k int) { bad[i], bad[k] = bad[k], bad[i] })
 				v := Judge(bad, Options{TTL: toyTTL})
 				require.Subset(t, v.Rules(), m.rules, "seed %d: %v, %v", seed, a, b)
 			}
+
 			require.Greater(t, tried, 15)
 		})
 	}
@@ -141,6 +143,8 @@ func chaos(rnd *rand.Rand) History {
 			o.Outcome, o.Until = Failed, 0
 		}
 		h = append(h, o)
+
+		// Some holds are extended before they expire.
 		if o.Outcome == OK && rnd.IntN(3) == 0 && until > end {
 			x := o
 			x.Kind, x.Start, x.End = Extend, time.Duration(end+rnd.IntN(until-end)), time.Duration(until)
@@ -149,6 +153,8 @@ func chaos(rnd *rand.Rand) History {
 			until = int(x.Until)
 			start = int(x.Start)
 		}
+
+		// Some acquires are followed by a release, whatever their outcome.
 		if rnd.IntN(3) == 0 && until >= start {
 			x := o
 			x.Kind, x.Until = Release, 0
@@ -181,8 +187,7 @@ func TestOverlappingHoldsAreNotLinearizable(t *testing.T) {
 	require.Greater(t, min(both, none, more), 50)
 }
 
-// TestOverlapsFollowTheFurthest: the second overlap is with the first hold, not
-// with the short one between.
+// The second overlap is with the first hold, not with the short one between.
 func TestOverlapsFollowTheFurthest(t *testing.T) {
 	f, err := os.Open("testdata/condemn-overlap-behind-a-short-one.jsonl")
 	require.NoError(t, err)

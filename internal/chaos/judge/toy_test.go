@@ -79,6 +79,8 @@ func (t *toy) ask(server func() bool, client func(Outcome)) {
 		}
 	}
 	t.after(toyWait, func() { finish(Unknown) })
+
+	// Some requests are lost, some arrive late, and some replies are lost.
 	if t.rnd.IntN(12) == 0 {
 		return
 	}
@@ -104,9 +106,11 @@ func (t *toy) acquire(client, name string) {
 	if t.now > t.stop {
 		return
 	}
+
 	t.tokens++
 	o := Op{Client: client, Kind: Acquire, Name: name, Token: fmt.Sprint("t", t.tokens), Start: t.now}
 	patient := t.rnd.IntN(2) == 0
+
 	var try func()
 	try = func() {
 		asked := t.now
@@ -130,6 +134,7 @@ func (t *toy) acquire(client, name string) {
 				t.hold(o, o.Until)
 				return
 			}
+
 			o.Fence = 0
 			t.note(o)
 			if out == Unknown {
@@ -139,6 +144,7 @@ func (t *toy) acquire(client, name string) {
 			t.after(t.delay(), func() { t.acquire(client, name) })
 		})
 	}
+
 	try()
 }
 

@@ -31,7 +31,7 @@ func TestStartAndClose(t *testing.T) {
 	s.Kill()
 	s.Stop()
 	s.Cont()
-	require.Error(t, s.Restart(t.Context(), true), "it is closed")
+	require.ErrorIs(t, s.Restart(t.Context(), true), os.ErrNotExist, "Close has removed its folder")
 	require.Zero(t, s.PID())
 }
 
@@ -39,6 +39,7 @@ func TestStartN(t *testing.T) {
 	testmain.NeedRedis(t)
 	all, err := StartN(t.Context(), 4, Options{})
 	require.NoError(t, err)
+
 	addrs, pids := map[string]bool{}, map[int]bool{}
 	for _, s := range all {
 		host, _, err := net.SplitHostPort(s.Addr())
@@ -49,6 +50,7 @@ func TestStartN(t *testing.T) {
 	}
 	require.Len(t, addrs, 4)
 	require.Len(t, pids, 4)
+
 	for _, s := range all {
 		require.Equal(t, ":1", dial(t, s).ask(t, "DBSIZE"), "each has its own data")
 		require.NoError(t, s.Close())
@@ -143,11 +145,13 @@ func TestRestart(t *testing.T) {
 			if c.save {
 				require.Equal(t, "+OK", dial(t, s).ask(t, "SAVE"))
 			}
+
 			require.NoError(t, s.Restart(t.Context(), c.empty))
 			requireNoProcess(t, pid)
 			require.NotEqual(t, pid, s.PID())
 			require.Equal(t, addr, s.Addr())
 			require.Equal(t, c.kept, holds(t, s, "k"))
+
 			s.Kill()
 			require.NoError(t, s.Restart(t.Context(), true), "also when it is down")
 			require.False(t, holds(t, s, "k"))
@@ -168,7 +172,7 @@ func TestServerThatEndsByItself(t *testing.T) {
 	require.Equal(t, "+PONG", dial(t, s).ask(t, "PING"))
 }
 
-// Of Restarts, Kills and a Close at once no process is left.
+// Restart, Kill and Close may run at the same time.
 func TestConcurrently(t *testing.T) {
 	s := begin(t, Options{})
 	var all sync.WaitGroup
@@ -184,11 +188,13 @@ func TestConcurrently(t *testing.T) {
 		all.Go(s.Kill)
 	}
 	all.Wait()
+
 	require.NoError(t, s.Restart(t.Context(), false))
 	pid := s.PID()
 	all.Go(func() { _ = s.Restart(context.Background(), true) })
 	all.Go(func() { _ = s.Close() })
 	all.Wait()
+
 	require.NoError(t, s.Close())
 	requireNoProcess(t, pid)
 	requireRefused(t, s.Addr())
@@ -214,6 +220,7 @@ func TestErrorHasTheLog(t *testing.T) {
 			require.Equal(t, 1, strings.Count(err.Error(), "ended at once"), "only a taken port is a reason to try again")
 		})
 	}
+
 	left, err := os.ReadDir(os.Getenv("TMPDIR"))
 	require.NoError(t, err)
 	require.Empty(t, left)
@@ -244,6 +251,7 @@ func TestStartEndsWithItsContext(t *testing.T) {
 	t.Setenv("TMPDIR", tmp)
 	pid := filepath.Join(t.TempDir(), "pid")
 	wrapper(t, `[ "$1" != --version ] || exit; echo $$ >`+pid+`; exec sleep 60`) // never answers
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
@@ -254,9 +262,11 @@ func TestStartEndsWithItsContext(t *testing.T) {
 		text, _ := os.ReadFile(pid)
 		return strings.HasSuffix(string(text), "\n")
 	})
+
 	cancel()
 	all.Wait()
 	require.ErrorIs(t, err, context.Canceled)
+
 	text, err := os.ReadFile(pid)
 	require.NoError(t, err)
 	requireNoProcess(t, number(t, strings.TrimSpace(string(text))))

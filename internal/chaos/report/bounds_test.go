@@ -24,11 +24,13 @@ func big(names int) Run {
 		r.Ops = append(r.Ops, lock(fmt.Sprintf("client-%d", n%200), fmt.Sprintf("name-%d", i), n, next[i], next[i]+5*ms, false)...)
 		next[i] += 5 * ms
 	}
+
 	for i := range 5000 {
 		at := time.Duration(i) * 10 * ms
 		r.Faults = append(r.Faults, Fault{i%1500 - 1, fmt.Sprintf("target-%d", i), "kill", at, at + time.Duration(i%7)*100*ms, ""})
 		r.Latency = append(r.Latency, Latency{Name: "x"})
 	}
+
 	r.Verdict = judge.Verdict{Ops: len(r.Ops), Grants: len(r.Ops) / 2, Names: names, Clients: 200}
 	for i := range 5000 {
 		r.Verdict.Violations = append(r.Verdict.Violations, judge.Violation{
@@ -51,11 +53,14 @@ func TestBounds(t *testing.T) {
 			if took := time.Since(start); took > 30*time.Second { // half a second on an idle machine; what grows with the square takes minutes
 				t.Errorf("took %v", took)
 			}
+
 			out := b.String()
 			wellFormed(t, out)
 			if len(out) > 4<<20 {
 				t.Errorf("a page of %d bytes", len(out))
 			}
+
+			// The number of each kind of element is bounded.
 			for what, most := range map[string]int{
 				`class="hold `: maxBars + maxViolations*maxOps + maxLanes, `class="band"`: maxBands + 1,
 				`class="mark"`: maxViolations + 1, `<li id="v`: maxViolations, `class="track"`: maxLanes + maxNodeLanes,
@@ -65,6 +70,8 @@ func TestBounds(t *testing.T) {
 					t.Errorf("%d of %s, want some, and at most %d", n, what, most)
 				}
 			}
+
+			// The page says what it leaves out.
 			for _, said := range []string{
 				"Of 5,000 violations the first 200", "faults the 600 longest are drawn", "and 4800 more", "and 4700 more", "and 4900 more",
 				"and 152 more clients", "colours repeat",
@@ -73,6 +80,7 @@ func TestBounds(t *testing.T) {
 					t.Errorf("the page does not say %q", said)
 				}
 			}
+
 			thinned := regexp.MustCompile(`Thinned out: of [\d,]+ intervals [\d,]+ are drawn`).MatchString(out)
 			if want := names < 5000; thinned != want {
 				t.Errorf("says that it is thinned out: %v, want %v", thinned, want)
@@ -128,6 +136,7 @@ func TestHoldsAsJudge(t *testing.T) {
 	found := 0
 	for seed := range uint64(300) {
 		ops := random(seed, 60)
+
 		overlaps := 0
 		for _, hs := range holds(ops) {
 			far := time.Duration(-1)
@@ -141,11 +150,13 @@ func TestHoldsAsJudge(t *testing.T) {
 				far = max(far, h.to)
 			}
 		}
+
 		want := judge.Overlaps(ops)
 		found += len(want)
 		if overlaps != len(want) {
 			t.Errorf("seed %d: %d overlaps, judge has %d", seed, overlaps, len(want))
 		}
+
 		for _, v := range want {
 			has := false
 			for _, h := range holds(ops)[v.Name] {
@@ -157,6 +168,8 @@ func TestHoldsAsJudge(t *testing.T) {
 			}
 		}
 	}
+
+	// Without enough overlaps, the comparison would show nothing.
 	if found < 100 {
 		t.Errorf("only %d overlaps in all histories", found)
 	}
@@ -191,6 +204,7 @@ func TestTexts(t *testing.T) {
 			t.Errorf("%q, want %q", c.got, c.want)
 		}
 	}
+
 	for _, c := range []struct {
 		a, b string
 		want int

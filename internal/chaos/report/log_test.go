@@ -12,6 +12,7 @@ func TestLogPageSaysOnlyWhatALogShows(t *testing.T) {
 	short, fenced := cleanProgram(), cleanProgram()
 	short.Ops, short.Verdict = logHold("client1.1", 0, ms, ms), judge.Verdict{}
 	fenced.Verdict.Violations = []judge.Violation{{Rule: judge.RuleFence, Ops: fenced.Ops}}
+
 	for _, c := range []struct {
 		run  Run
 		want []string
@@ -27,6 +28,7 @@ func TestLogPageSaysOnlyWhatALogShows(t *testing.T) {
 		says(t, out, c.want...)
 		omits(t, out, "lease", "worker", "quarantine", "Exclusion held", "safe ", "Latency", "Operations")
 	}
+
 	omits(t, write(t, program()), "Seed", "Profile")
 }
 

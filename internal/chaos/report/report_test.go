@@ -74,6 +74,7 @@ func wellFormed(t *testing.T, out string) {
 		if err != nil {
 			t.Fatalf("not well-formed: %v", err)
 		}
+
 		e, ok := tok.(xml.StartElement)
 		if ok && alien.MatchString(e.Name.Local) {
 			t.Errorf("a <%s> in the page", e.Name.Local)
@@ -96,11 +97,13 @@ func wellFormed(t *testing.T, out string) {
 			}
 		}
 	}
+
 	for id, n := range ids {
 		if n > 1 {
 			t.Errorf("id %q is there %d times", id, n)
 		}
 	}
+
 	for l := range links {
 		if ids[l] == 0 {
 			t.Errorf("nothing has the id %q, to which a link leads", l)
@@ -120,6 +123,7 @@ func TestGolden(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			want, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
@@ -127,6 +131,7 @@ func TestGolden(t *testing.T) {
 			if got != string(want) {
 				t.Errorf("the page differs from %s; look at it, then go test -update", file)
 			}
+
 			if again := write(t, r); again != got {
 				t.Error("the same run makes two pages")
 			}
@@ -136,6 +141,7 @@ func TestGolden(t *testing.T) {
 
 func TestPageSays(t *testing.T) {
 	bad, good, empty := write(t, small()), write(t, held()), write(t, Run{})
+
 	for want, page := range map[string]string{
 		"Exclusion violated":     bad,
 		"17 grants by 4 clients": bad,
@@ -159,6 +165,7 @@ func TestPageSays(t *testing.T) {
 			t.Errorf("%q is not in the page", want)
 		}
 	}
+
 	if strings.Contains(good, `class="mark" id`) || strings.Contains(good, "violated") {
 		t.Error("a page of a good run shows a violation")
 	}
@@ -192,6 +199,7 @@ func TestHeadline(t *testing.T) {
 		for _, rule := range c.rules {
 			r.Verdict.Violations = append(r.Verdict.Violations, judge.Violation{Rule: rule})
 		}
+
 		if h := newHeadline(&r); h.Word != c.want || h.Class != c.class {
 			t.Errorf("%v: %q (%s), want %q (%s)", c.rules, h.Word, h.Class, c.want, c.class)
 		}

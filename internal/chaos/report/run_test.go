@@ -45,6 +45,7 @@ func small() Run {
 			{"release", 11, 456789, 2345678, 3456789},
 		},
 	}
+
 	n := 0
 	for i, name := range []string{"orders", "stock:7"} {
 		for at := 200 * ms; at < 9*time.Second; at += 1100 * ms {
@@ -52,10 +53,13 @@ func small() Run {
 			r.Ops = append(r.Ops, lock(fmt.Sprintf("c%d", n%3+1), name, n, at, at+time.Duration(300+i*400)*ms, i == 1)...)
 		}
 	}
+
+	// c10 holds "orders" during another client's hold, and later has an acquire whose outcome is unknown.
 	r.Ops = append(r.Ops, lock("c10", "orders", n+1, 5900*ms, 6100*ms, false)...)
 	r.Ops = append(r.Ops, judge.Op{
 		Client: "c10", Kind: judge.Acquire, Name: "orders", Start: 7 * time.Second, End: 7200 * ms, Outcome: judge.Unknown,
 	})
+
 	r.Verdict = judge.Judge(r.Ops, judge.Options{TTL: r.TTL})
 	return r
 }
@@ -125,6 +129,7 @@ func program() Run {
 			},
 		}},
 	}
+
 	r.Verdict = judgeLog(r.Ops)
 	return r
 }

@@ -98,7 +98,7 @@ func TestFailure_AbortsATransactionAsABusyServerDoes(t *testing.T) {
 	transaction.PExpire(t.Context(), "job", time.Minute)
 	_, err = transaction.Exec(t.Context())
 
-	require.Error(t, err)
+	require.ErrorContains(t, err, "EXECABORT")
 	require.Zero(t, client.Exists(t.Context(), "job").Val(), "no command of the transaction has run")
 	require.ErrorContains(t, client.PExpire(t.Context(), "job", time.Minute).Err(), "BUSY Redis is busy")
 }

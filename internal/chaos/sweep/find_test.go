@@ -59,6 +59,7 @@ func namesOf(places []Place) string {
 
 func TestEachDistinctRequestIsAPlace(t *testing.T) {
 	const hash = "86f7e437faa5a7fce15d1ddcb9eaeaea377667b8" // of the script "a"
+
 	for name, c := range map[string]struct{ events, acquire, renewal, release string }{
 		"commands that no server knows": {
 			"hello, take job t, count other, stamp job t, -, peek job, push job, -, peek job, push job, -, drop job, take job u, count other, stamp job u, =, late job",

@@ -43,6 +43,6 @@ func TestKeysAreRemovedOrReported(t *testing.T) {
 
 	spec.URLs = []string{"redis://nobody:wrong@" + server.Addr()}
 	_, err = New(t.Context(), spec)
-	require.Error(t, err)
+	require.ErrorContains(t, err, "WRONGPASS")
 	require.Len(t, notices, 2, "a run that could not log in has written nothing")
 }

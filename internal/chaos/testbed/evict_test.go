@@ -34,7 +34,7 @@ func TestOnlyTheEvictionOfTheLocksKeyIsEvidence(t *testing.T) {
 	tb := new(Testbed)
 	tb.noteEviction([]string{"{b1}job"}, nil, "evicted_keys:1")
 	tb.noteEviction([]string{"{b2}job"}, []string{"{b2}job"}, "evicted_keys:1")
-	require.NotEmpty(t, tb.WhyNotEvicted("job"), "one server has kept it")
+	require.Contains(t, tb.WhyNotEvicted("job"), `did not evict the key of "job"`, "one server has kept it")
 }
 
 func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
@@ -46,8 +46,10 @@ func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	settings := admin.ConfigGet(t.Context(), "maxmemory").Val()
 	left := func() []string { return admin.Keys(t.Context(), "*").Val() }
 
-	require.Error(t, (&Testbed{HasUserNodes: true}).evict(t.Context(), fault.EvictAllKeys, m))
+	users := &Testbed{HasUserNodes: true}
+	require.EqualError(t, users.evict(t.Context(), fault.EvictAllKeys, m), "only self-hosted servers are made to evict")
 	require.Len(t, left(), 2, "the server is a user's")
+
 	tb := new(Testbed)
 	require.NoError(t, tb.evict(t.Context(), fault.EvictVolatile, m))
 	require.Equal(t, []string{"ledger"}, left())

@@ -105,8 +105,10 @@ func TestNonsenseIsNamed(t *testing.T) {
 		require.ErrorContains(t, err, says)
 		require.Less(t, len(err.Error()), 400)
 	}
+
 	_, err := Read(strings.NewReader("hello"))
 	require.ErrorContains(t, err, "line 1 of the log")
+
 	for _, id := range []string{"client1", "client1.", "client3.1", ".1"} {
 		require.ErrorContains(t, (&Log{Clients: []string{"client1"}}).Add("job "+id, 0), "$CHAOS_CLIENT", id)
 	}

@@ -40,8 +40,12 @@ func TestRules(t *testing.T) {
 	require.Contains(t, rules, "+select")
 	require.Contains(t, rules, "+cluster|nodes")
 
-	for _, version := range []string{"5.0.7", "seven", "7.x", "valkey x", "-1", "0.9"} {
+	const tooOld, noVersion = "has no ACLs", "is not a Redis version"
+	for version, want := range map[string]string{
+		"5.0.7": tooOld, "seven": noVersion, "7.x": noVersion, "valkey x": noVersion, "0.9": noVersion,
+		"-1": tooOld, // the dash is skipped, as in valkey-9.1.2
+	} {
 		_, err := Rules(Need{Version: version})
-		require.Error(t, err, version)
+		require.ErrorContains(t, err, want, version)
 	}
 }

@@ -20,12 +20,15 @@ func TestAsyncWriterNeverBlocks(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
 	a := NewAsyncWriter(w)
+
 	line := bytes.Repeat([]byte("x"), 1000)
 	for range 3 * maxLines { // more than a pipe takes
 		_, err := a.Write(line)
 		require.NoError(t, err)
 	}
 	a.Flush(10 * time.Millisecond)
+
+	// Only now does the reader begin.
 	var seen bytes.Buffer
 	read := make(chan struct{})
 	go func() {
@@ -35,6 +38,7 @@ func TestAsyncWriterNeverBlocks(t *testing.T) {
 	a.Flush(10 * time.Second)
 	require.NoError(t, w.Close())
 	<-read
+
 	require.Contains(t, seen.String(), "lines before this one were dropped")
 	require.Greater(t, seen.Len(), maxLines*len(line))
 }

@@ -145,6 +145,7 @@ func TestAJobFailsIfItsRemainingProcessesAreStopped(t *testing.T) {
 	hup := receives(bySupervisor, syscall.SIGHUP)
 	leaves := ends(0, true, false)
 	gone := func(s *fakeJob) { s.workers = false }
+
 	for name, c := range map[string]struct {
 		rest Rest
 		at   events
