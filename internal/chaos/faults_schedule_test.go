@@ -156,7 +156,7 @@ func countKinds(faults []fault.Fault) map[fault.Kind]int {
 	return seen
 }
 
-func TestWithoutClocksNoneIsSet(t *testing.T) {
+func TestSchedule_HasNoClockFaultWithoutFakeClocks(t *testing.T) {
 	seen := countKinds(Schedule(1, Config{Nodes: 5, For: 10 * time.Minute, noClocks: true}))
 	require.Zero(t, seen[fault.ClockRate])
 	require.Zero(t, seen[fault.KillWrongClock])

@@ -163,7 +163,7 @@ func TestRunRefusesInvalidConfigs(t *testing.T) {
 	}
 }
 
-func TestHoldsAndTheTimesBetween(t *testing.T) {
+func TestHistory_GivesHoldsAndHandoverTimes(t *testing.T) {
 	const ms = time.Millisecond
 	op := func(k judge.Kind, token string, start, end, until time.Duration) judge.Op {
 		return judge.Op{Client: "c-" + token, Kind: k, Name: "n", Token: token, Start: start, End: end, Until: until, Outcome: judge.OK}

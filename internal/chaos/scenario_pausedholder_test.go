@@ -58,14 +58,14 @@ func TestAnUnrelatedKeyProvesNoViolation(t *testing.T) {
 	require.False(t, tooLong.isBrokenAt(5*time.Second), "no key has the TTL of a lease")
 }
 
-func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
+func TestCheckRefusal_NeedsNoRivalsRequestIfTheKeysAreUnharmed(t *testing.T) {
 	l := lease{validity: 10 * time.Second, faultEnded: time.Second, isUnharmed: true}
 	require.NoError(t, l.checkRefusal(0))
 	l.faultEnded = 7 * time.Second
 	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the first holder had no time to do harm")
 }
 
-func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
+func TestCheckRefusal_DoesNotTakeAnUnusedGrantForARefusal(t *testing.T) {
 	r, admin := runOn(t)
 	r.c = Config{TTL: 10 * time.Hour, MaxTTL: 10 * time.Hour}
 	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}

@@ -38,7 +38,7 @@ func endingOf(err error) string {
 	return "nothing"
 }
 
-func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
+func TestAttempt_PassesOnlyIfThePausedHolderLostALongHold(t *testing.T) {
 	twoLines := holdOf("b.1", 10, 30)
 	twoLines.Proven = twoLines.First
 
@@ -110,7 +110,7 @@ func TestAScenarioThatDoesNotApplyCountsOnlyByName(t *testing.T) {
 	}
 }
 
-func TestAnAttemptIsWatchedUntilBothCouldWrite(t *testing.T) {
+func TestAttempt_IsCompleteOnceHolderAndRivalCouldBothWrite(t *testing.T) {
 	first := holdOf("a.1", 0, 0.1)
 	rival := holdOf("b.1", 10, 19)
 	require.False(t, attemptOf(fault.PauseClient, 0, first, rival).isComplete(inSeconds(16)), "the holder is still paused")
@@ -120,7 +120,7 @@ func TestAnAttemptIsWatchedUntilBothCouldWrite(t *testing.T) {
 	require.False(t, attemptOf(fault.KillClient, 0.1, first, holdOf("b.1", 10, 14)).isComplete(inSeconds(14)), "its holds may be short")
 }
 
-func TestAHolderThatLeavesNoTurnIsSeen(t *testing.T) {
+func TestAttempt_DetectsAClientThatKeepsTheLock(t *testing.T) {
 	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 20), holdOf("a.2", 20, 21)).keepsTheLock())
 	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 26)).keepsTheLock())
 	require.False(t, attemptOf("", 0.1, holdOf("a.1", 0, 20)).keepsTheLock())

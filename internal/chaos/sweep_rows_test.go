@@ -57,7 +57,7 @@ func TestAKeyIsFoundInAnyRequest(t *testing.T) {
 	}
 }
 
-func TestASweepThatCouldNotBeginCounts(t *testing.T) {
+func TestSweep_CountsIfItsProgramNeverLocked(t *testing.T) {
 	for programErr, want := range map[*ProgramError]Verdict{{Problem: "the program never locked"}: Nothing, nil: NotRun} {
 		w := &sweeper{alone: outcome{run: Result{Verdict: Nothing, programErr: programErr}}}
 		w.recordOnce.Do(func() {})

@@ -157,7 +157,7 @@ func TestChaosFitsItsTableIn80Columns(t *testing.T) {
 	require.Regexp(t, `(?s)bugs +long-work, cut-off,.*limits +pause, crash,`, text)
 }
 
-func TestChaosAimsAtALongHold(t *testing.T) {
+func TestChaos_InjectsItsFaultIntoALongHoldNotABriefOne(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	brief := `printf 'queue %s.0\n' $CHAOS_CLIENT $CHAOS_CLIENT >>"$CHAOS_LOG"; sleep 0.3; `
 	job := `"` + os.Args[0] + `" run job -- timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`

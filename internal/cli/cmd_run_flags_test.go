@@ -50,7 +50,7 @@ func TestRun_WarnsOfAnAWSStyleSchedule(t *testing.T) {
 	require.Contains(t, r.err, `warning: --schedule "0 3 * * ? *": the ? is in the month field`)
 }
 
-func TestHolderWaitAndTheOtherWaits(t *testing.T) {
+func TestHolderWait_TakesPrecedenceOnlyAsAFlag(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)

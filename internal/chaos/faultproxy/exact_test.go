@@ -108,7 +108,7 @@ func TestFaultsThatLoseNothingAreByteExact(t *testing.T) {
 	require.Equal(t, Stats{Accepted: conns, Up: want, Down: want}, p.Stats())
 }
 
-func TestOneSideEnds(t *testing.T) {
+func TestProxy_PassesOnACloseOrAReset(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
 
@@ -140,7 +140,7 @@ func TestOneSideEnds(t *testing.T) {
 }
 
 // A client that has closed and is sent more resets the connection, as without a proxy.
-func TestReceiverGone(t *testing.T) {
+func TestProxy_ResetsASenderWhoseReceiverHasClosed(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
 	client, server := b.connect(t, p)
@@ -155,7 +155,7 @@ func TestReceiverGone(t *testing.T) {
 }
 
 // Neither direction can deliver the other's reset, and the pair ends all the same.
-func TestBothReceiversGone(t *testing.T) {
+func TestProxy_ClosesAConnectionThatBothSidesReset(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
 	for range 20 {
@@ -171,7 +171,7 @@ func TestBothReceiversGone(t *testing.T) {
 	}
 }
 
-func TestTargetDown(t *testing.T) {
+func TestProxy_ResetsAClientIfTheTargetIsDown(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, ln.Close())

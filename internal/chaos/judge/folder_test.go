@@ -41,7 +41,7 @@ func headerOf(t *testing.T, text []byte) header {
 	return h
 }
 
-func TestFolder(t *testing.T) {
+func TestJudge_FindsTheExpectedRulesInEachTestdataHistory(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.jsonl")
 	require.NoError(t, err)
 

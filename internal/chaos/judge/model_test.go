@@ -145,7 +145,7 @@ func TestLongHistory(t *testing.T) {
 
 // Forty holds that were granted during the same call and expired at once have too many orders to try them all. Two more
 // holds overlap, so that no order is right.
-func TestTimeout(t *testing.T) {
+func TestJudge_FailsAHistoryThatItCannotCheckInTime(t *testing.T) {
 	var h History
 	for i := range 40 {
 		h = append(h, Op{Client: "c", Kind: Acquire, Name: "x", Token: fmt.Sprint("t", i), End: 100, Outcome: OK, Until: 1})

@@ -188,7 +188,7 @@ func TestOverlappingHoldsAreNotLinearizable(t *testing.T) {
 }
 
 // The second overlap is with the first hold, not with the short one between.
-func TestOverlapsFollowTheFurthest(t *testing.T) {
+func TestOverlaps_ComparesWithTheHoldThatEndsLast(t *testing.T) {
 	f, err := os.Open("testdata/condemn-overlap-behind-a-short-one.jsonl")
 	require.NoError(t, err)
 	defer f.Close()

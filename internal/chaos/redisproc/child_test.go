@@ -26,7 +26,7 @@ func number(t *testing.T, s string) int {
 }
 
 // Where redis-server is missing, Start says how to get it.
-func TestMissing(t *testing.T) {
+func TestStart_SaysHowToInstallAMissingServer(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	_, err := Start(t.Context(), Options{})
 	require.ErrorContains(t, err, "apt-get install redis-server")
@@ -36,7 +36,7 @@ func TestMissing(t *testing.T) {
 }
 
 // CI must not pass because nothing was tested.
-func TestMissingFailsInCI(t *testing.T) {
+func TestNeedRedis_FailsInCIAndSkipsElsewhere(t *testing.T) {
 	for ci, want := range map[string]string{"true": "--- FAIL: TestKill", "": "--- SKIP: TestKill"} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestKill$", "-test.v")
 		cmd.Env = append(os.Environ(), "CI="+ci, "PATH="+t.TempDir())

@@ -173,7 +173,7 @@ func TestServerThatEndsByItself(t *testing.T) {
 }
 
 // Restart, Kill and Close may run at the same time.
-func TestConcurrently(t *testing.T) {
+func TestServer_LeavesNoProcessAfterConcurrentCalls(t *testing.T) {
 	s := begin(t, Options{})
 	var all sync.WaitGroup
 	for range 4 {

@@ -18,7 +18,7 @@ func offBy(t *testing.T, c *redis.Client) time.Duration {
 	return time.Until(theirs)
 }
 
-func TestAClockOfItsOwn(t *testing.T) {
+func TestServer_FollowsItsFakeClock(t *testing.T) {
 	testmain.NeedRedis(t)
 	clocks, err := NewClocks(t.Context(), t.TempDir())
 	require.NoError(t, err, "the race detector needs a C compiler too")

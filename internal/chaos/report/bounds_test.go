@@ -109,7 +109,7 @@ func TestBoundsOfScenariosAndStories(t *testing.T) {
 }
 
 // What is thinned out must keep what a reader looks for.
-func TestThin(t *testing.T) {
+func TestPage_KeepsLongAndViolatingHoldsWhenThinnedOut(t *testing.T) {
 	r := Run{To: 10 * time.Second}
 	for n := range 9000 {
 		at := time.Duration(n) * ms
@@ -132,7 +132,7 @@ func TestThin(t *testing.T) {
 }
 
 // What is drawn is what was judged: the same overlaps are in both.
-func TestHoldsAsJudge(t *testing.T) {
+func TestHolds_HaveTheOverlapsThatTheJudgeFinds(t *testing.T) {
 	found := 0
 	for seed := range uint64(300) {
 		ops := random(seed, 60)

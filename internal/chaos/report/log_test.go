@@ -32,7 +32,7 @@ func TestLogPageSaysOnlyWhatALogShows(t *testing.T) {
 	omits(t, write(t, program()), "Seed", "Profile")
 }
 
-func TestUntimed(t *testing.T) {
+func TestPage_ShowsNoTimesOrFaultsOfAnUntimedLog(t *testing.T) {
 	r := untimed()
 	r.Faults, r.NotInjected, r.Profile = program().Faults, []string{"flush"}, "assume"
 	out := write(t, r)

@@ -171,7 +171,7 @@ func TestPageSays(t *testing.T) {
 	}
 }
 
-func TestNothingFromOutside(t *testing.T) {
+func TestTemplate_LoadsNoExternalResource(t *testing.T) {
 	for _, what := range []string{"http:", "https:", "url(", "@import", "fetch(", "import(", "<!--"} {
 		if strings.Contains(pageText, what) {
 			t.Errorf("%q in the template", what)
@@ -207,7 +207,7 @@ func TestHeadline(t *testing.T) {
 	}
 }
 
-func TestUnshown(t *testing.T) {
+func TestPage_SaysWhyNothingWasShown(t *testing.T) {
 	r := held()
 	r.Unshown = "every fault failed"
 	out := write(t, r)

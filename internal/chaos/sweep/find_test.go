@@ -101,7 +101,7 @@ func TestATakeoverAddsOnlyItsOwnRequests(t *testing.T) {
 	require.Equal(t, "before the DEL", namesOf(places))
 }
 
-func TestWhatIsLeftOutIsNamed(t *testing.T) {
+func TestCoverage_NamesThePlacesThatAreLeftOut(t *testing.T) {
 	plan := Find(recordingOf("set job, -, ping, incr other, -, ping, push job, -", 0))
 	places, coverage := plan.Choose(Renewal, []Moment{InWork, BeforeRequest, AtReply}, 1)
 	require.Equal(t, "between two steps of the work, before the PUSH, at the reply to PUSH", namesOf(places))

@@ -105,7 +105,7 @@ func TestARecorderNotesWhichRequestsFailed(t *testing.T) {
 	})
 }
 
-func TestAScriptWithATokenInItsTextIsFoundByItsTurn(t *testing.T) {
+func TestTrap_WithAnyScriptMatchesAScriptByItsPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		place := lastPlace(BeforeRequest, "eval read-t 1 job, eval write-t 1 job", 0)
 		exact, loose := NewTrap(place, func() {}), NewTrap(place.WithAnyScript(), func() {})

@@ -160,7 +160,7 @@ func TestKeysOnlyShowsCommandAndKey(t *testing.T) {
 	require.Equal(t, "SET job>; EVAL job>; EVAL>; FOO>", b.story())
 }
 
-func TestCutTokensDiffer(t *testing.T) {
+func TestPrinter_KeepsDifferentTokensDistinctWhenItCutsThem(t *testing.T) {
 	p, same := new(printer), strings.Repeat("x", 100)
 	require.NotEqual(t, p.word(same+"1"+same, ValueLength), p.word(same+"2"+same, ValueLength))
 }

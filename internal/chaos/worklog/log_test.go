@@ -90,7 +90,7 @@ func TestALogIsTakenAsPeopleWriteIt(t *testing.T) {
 	}
 }
 
-func TestNonsenseIsNamed(t *testing.T) {
+func TestRead_NamesAnInvalidLineAndTheReason(t *testing.T) {
 	for line, says := range map[string]string{
 		"hello":                     "two or three words",
 		"I have the lock":           "two or three words",

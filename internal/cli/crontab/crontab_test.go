@@ -52,7 +52,7 @@ var refused = map[string]string{
 	"TZ=Asia/Tokyo 0 3 * * *":    "leave one out",
 }
 
-func TestAccepted(t *testing.T) {
+func TestParse_GivesTheTicksOfValidSchedules(t *testing.T) {
 	for text, want := range accepted {
 		s, err := Parse(text, time.UTC)
 		require.NoError(t, err, text)
@@ -62,7 +62,7 @@ func TestAccepted(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestParse_SaysWhyAScheduleIsInvalid(t *testing.T) {
 	for text, want := range refused {
 		_, err := Parse(text, time.UTC)
 		require.ErrorContains(t, err, want, text)
