@@ -13,7 +13,7 @@ import (
 )
 
 // demoCmd simulates a sale of limited stock, without and with the lock. cmd_demo_shop.go has the sale, and
-// connect_testbed.go the nodes.
+// connect_trialnodes.go the nodes.
 type demoCmd struct {
 	Buyers     int    `help:"The number of buyers." default:"200" placeholder:"200"`
 	Stock      int    `help:"The total number of items." default:"50" placeholder:"50"`

@@ -20,7 +20,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// This file has the deployments, the load and the judge of move_test.go.
+// This file has the deployments, the load and the judge of change_move_test.go.
 
 const (
 	moveMaxTTL  = 2 * time.Second
