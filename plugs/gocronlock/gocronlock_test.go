@@ -183,16 +183,19 @@ func TestNotify(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
 		locks := gocronlock.NewLocker(l, time.Second)
 		var told []error
-		locks.Notify(func(job string, err error) {
+		tell := func(job string, err error) {
 			require.Equal(t, "job", job)
 			told = append(told, err)
-		})
+		}
+		locks.Notify(tell)
+		replica := gocronlock.NewLocker(nodes.NewLocker(t), time.Second)
+		replica.Notify(tell)
 
 		held, err := locks.Lock(t.Context(), "job")
 		require.NoError(t, err)
-		_, err = gocronlock.NewLocker(nodes.NewLocker(t), time.Second).Lock(t.Context(), "job")
+		_, err = replica.Lock(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.Empty(t, told)
+		require.Empty(t, told, "a job that runs on another replica is no trouble")
 
 		ctx, cancel := locks.Context(t.Context(), "job")
 		defer cancel()
