@@ -150,7 +150,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 			if e.waits != nil {
 				e.waits()
 			}
-		case !first && (isVerdict(err) || ofDeployment(err)): // a full queue, or nodes that have become misconfigured
+		case !first && isVerdict(err), !first && ofDeployment(err): // a full queue, or nodes that have become misconfigured
 			e.tell(err)
 			if !pause(ctx) {
 				return ctx.Err()
@@ -224,7 +224,8 @@ func (t *term) onlyStopped() bool {
 		return true
 	}
 
-	return t.err == nil || errors.Is(t.err, context.Canceled) || errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum)
+	ofLock := errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum)
+	return t.err == nil || errors.Is(t.err, context.Canceled) || ofLock
 }
 
 // Leader describes the current leader, according to a majority of the nodes.
@@ -251,7 +252,9 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 
 	out := Leader{Known: s.Known}
 	if s.Held {
-		out.ID, out.Label, out.TTL = fence.Lease(s.Token), s.Label, s.TTL
+		out.ID = fence.Lease(s.Token)
+		out.Label = s.Label
+		out.TTL = s.TTL
 	}
 	return out, nil
 }

@@ -81,7 +81,8 @@ func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) erro
 	defer g.unlock(key, e)
 
 	highest := e.highest.Load()
-	tie := n == highest && lease != "" && e.lease != "" && lease != e.lease
+	otherLease := lease != "" && e.lease != "" && lease != e.lease
+	tie := n == highest && otherLease
 	if n < highest || tie {
 		return &StaleError{Key: key, Fence: n, Highest: highest}
 	}
@@ -101,7 +102,7 @@ func (g *Gate) Raise(key string, n uint64) {
 	e := g.lock(key)
 	defer g.unlock(key, e)
 	if n > e.highest.Load() {
-		e.lease = "" // it had the lower token
+		e.lease = "" // that lease had a lower token
 		e.highest.Store(n)
 	}
 }

@@ -17,8 +17,9 @@ func goesPast(gate LeaseDoer) bool {
 			if t.Kind() == reflect.Pointer {
 				t = t.Elem()
 			}
-			a, b := declares(t)
-			do, doAs = do || a, doAs || b
+			hasDo, hasDoAs := declares(t)
+			do = do || hasDo
+			doAs = doAs || hasDoAs
 
 			if t.Kind() != reflect.Struct {
 				continue

@@ -156,8 +156,10 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 			_, _ = s.once(ctx, key, n, func(context.Context, *sql.Tx) error { return nil })
 		}
 
-		// Only ctx limits the tries after a conflict, which means that another transaction has got ahead.
-		if !again || ctx.Err() != nil || try >= firstTries && !isConflict(err) {
+		if !again || ctx.Err() != nil {
+			return err
+		}
+		if try >= firstTries && !isConflict(err) { // only ctx limits the tries after a conflict
 			return err
 		}
 	}

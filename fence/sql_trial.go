@@ -69,7 +69,6 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 		return "", err
 	}
 
-	// Tokens must compare as numbers.
 	const kind = "make the column fence a BIGINT"
 	if rows, err := changed(ctx, tx, s.update, 9, key, 9); err != nil {
 		return "", err
@@ -77,7 +76,7 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 		return "9 counts as higher than 10, as in a text column; " + kind, nil
 	}
 
-	// The highest token must be stored.
+	// The UPDATE may have no effect and yet no error, so the token is read back.
 	if _, err := changed(ctx, tx, s.update, int64(Most), key, int64(Most)); err != nil {
 		return "", err // a column that is too small refuses what it cannot hold
 	}
@@ -91,10 +90,13 @@ func (s *SQL) tryNumbers(ctx context.Context, tx *sql.Tx, key string) (rule stri
 
 	// A floating-point column may round the two highest tokens to the same value.
 	rows, err := changed(ctx, tx, s.update, int64(Most-1), key, int64(Most-1))
-	if err == nil && (rows > 0 || got != Most) {
+	if err != nil {
+		return "", err
+	}
+	if rows > 0 || got != Most {
 		return fmt.Sprintf("%d is kept as %.0f; %s", uint64(Most), got, kind), nil
 	}
-	return "", err
+	return "", nil
 }
 
 // tryKey checks that the previous test's row was rolled back, and that a key cannot have two rows.

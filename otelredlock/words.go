@@ -81,7 +81,8 @@ func reason(err *redlock.LostError) string {
 // shutdown ends, as it does for each follower of an election.
 func isFailure(err error) bool {
 	held := errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrQueueFull)
-	return err != nil && !held && !errors.Is(err, redlock.ErrDone) && !errors.Is(err, redlock.ErrClosed)
+	expected := held || errors.Is(err, redlock.ErrDone) || errors.Is(err, redlock.ErrClosed)
+	return err != nil && !expected
 }
 
 // valid makes UTF-8 of an attribute's value. OTLP is protobuf, whose strings may have no other bytes.

@@ -86,7 +86,8 @@ func (k *link) failure(err error) error {
 
 // taken returns the error for a lock that somebody else holds. It lists the nodes that did not fail in err.
 func (k *link) taken(err error) error {
-	taken, silent := &ErrTaken{err: err}, k.silent(err)
+	taken := &ErrTaken{err: err}
+	silent := k.silent(err)
 	for i := range k.nodes {
 		if !slices.ContainsFunc(silent, func(e *RedisError) bool { return e.Node == i }) {
 			taken.Nodes = append(taken.Nodes, i)

@@ -40,7 +40,8 @@ func (d *defaultLog) log() *events.Log {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if out := slog.Default(); out != d.out {
-		d.out, d.limited = out, events.NewLog(out, clock.System())
+		d.out = out
+		d.limited = events.NewLog(out, clock.System())
 	}
 	return d.limited
 }

@@ -145,13 +145,12 @@ func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
 func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	lease, value := m.last()
 
-	// A lease that still counts is released. ended is the result of that, or the reason why the lease is over.
+	// ended is the result of the lease's release, or the reason why there was none.
 	var ended error
 	switch {
 	case lease != nil:
-		// A lease that is past its max hold still has its keys, and Shutdown waits for its Release.
 		ended = lease.Err()
-		if !errors.Is(ended, redlock.ErrLost) || wasLost(ended, redlock.LostMaxHold) && time.Now().Before(lease.Until()) {
+		if needsRelease(lease, ended) {
 			ended = lease.Release(ctx)
 		}
 		if errors.Is(ended, redlock.ErrClosed) && !errors.Is(ended, redlock.ErrLost) {
@@ -187,6 +186,15 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	return errors.Join(ErrLockAlreadyExpired, ended, k.failure(err))
 }
 
+// needsRelease reports whether Unlock calls the Release of a lease whose Err is ended.
+func needsRelease(lease *redlock.Lease, ended error) bool {
+	if !errors.Is(ended, redlock.ErrLost) {
+		return true
+	}
+	// A lease that is past its max hold still has its keys, and Shutdown waits for its Release.
+	return wasLost(ended, redlock.LostMaxHold) && time.Now().Before(lease.Until())
+}
+
 // free deletes the keys that have the value, and returns the lock's previous state.
 func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status, error) {
 	ctx = context.WithoutCancel(ctx) // Unlock works even if its context is done
@@ -198,7 +206,8 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 	hasQuorum := found.Known || found.InDoubt
 	for _, node := range found.Nodes {
 		// Without a quorum of answers, the lock may still stand on the servers that were silent.
-		if node.Token == value || node.Err != nil && !hasQuorum {
+		mayHaveIt := node.Err != nil && !hasQuorum
+		if node.Token == value || mayHaveIt {
 			err = k.locker.Break(ctx, m.name, value)
 			if errors.Is(err, redlock.ErrHeld) {
 				err = nil // another holder has the lock, so this mutex does not
@@ -283,7 +292,7 @@ func (m *Mutex) extend(ctx context.Context, k *link) error {
 	case err == nil, errors.Is(err, redlock.ErrGivenAway):
 		return err
 	case m.again, wasLost(err, redlock.LostExpired, redlock.LostNoQuorum, redlock.LostClosed):
-		// The lease is over, but another mutex may have extended the keys, or WithSetNXOnExtend may set them again.
+		// Another mutex may have extended the keys of a lost lease. WithSetNXOnExtend sets them again after any other failure, too.
 		return m.adopt(ctx, k, value)
 	case wasHeld && wasTaken(err):
 		_, _ = m.free(ctx, k, value) // now, since a program may exit at this error

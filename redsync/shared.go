@@ -103,7 +103,8 @@ func (r *Redsync) newLink(key linkKey) (*link, error) {
 			return nil, &redlock.ConfigError{What: "pool", Value: "nil", Rule: "make it with goredis.NewPool or redsync.Address"}
 		}
 		voters, err := pool.Voters(len(r.pools) == 1)
-		nodes, errs = append(nodes, voters...), append(errs, err)
+		nodes = append(nodes, voters...)
+		errs = append(errs, err)
 	}
 
 	// The prefix is empty, since redsync's key is the bare name.
@@ -155,7 +156,8 @@ func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
 			return nil, err
 		}
 		g.thinOut()
-		g.links[key], k.timer = k, time.AfterFunc(idleFor, func() { g.closeIfUnused(k) })
+		g.links[key] = k
+		k.timer = time.AfterFunc(idleFor, func() { g.closeIfUnused(k) })
 	}
 
 	// Each Redsync counts once as a user. It forgets the links that have been closed, or its list would grow forever.
@@ -172,7 +174,8 @@ func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
 func (g *registry) exit(k *link) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	k.calls, k.usedAt = k.calls-1, time.Now()
+	k.calls--
+	k.usedAt = time.Now()
 }
 
 // keep keeps a link open while the lease lasts.
@@ -242,7 +245,10 @@ func (g *registry) leave(r *Redsync) (unused []*link) {
 	defer g.mu.Unlock()
 	for _, k := range r.links {
 		k.users--
-		if g.links[k.key] == k && (k.users == 0 || k.isIdle()) {
+		if g.links[k.key] != k { // removed already
+			continue
+		}
+		if k.users == 0 || k.isIdle() {
 			g.remove(k)
 			unused = append(unused, k)
 		}

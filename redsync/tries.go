@@ -94,7 +94,8 @@ func (t *tries) countFailure() {
 
 	t.failed++
 	t.delay = max(clock.Bound(t.delayAfter(t.failed)), shortestDelay)
-	t.due, t.skipped = time.Now().Add(t.delay), false
+	t.due = time.Now().Add(t.delay)
+	t.skipped = false
 }
 
 // skip is the SkipTry of token.ByValue.

@@ -213,9 +213,12 @@ func repeat(race func(i uint64) error) error {
 	start := time.Now()
 	for i := uint64(0); ; i++ {
 		took := time.Since(start)
-		if i >= leastOf && took > leastFor && (i < quick || took > mostFor) {
+		minimumDone := i >= leastOf && took > leastFor
+		needsLonger := i >= quick && took <= mostFor
+		if minimumDone && !needsLonger {
 			return nil
 		}
+
 		if err := race(i); err != nil {
 			return err
 		}
@@ -245,7 +248,8 @@ func contest(ctx context.Context, r Resource, key string, above uint64) error {
 
 	// A lower token may have come too late, but the highest must pass.
 	for w, err := range errs {
-		if err != nil && (w == crowd-1 || !errors.Is(err, fence.ErrStale)) {
+		overtaken := w != crowd-1 && errors.Is(err, fence.ErrStale)
+		if err != nil && !overtaken {
 			return fmt.Errorf("write to %q with %d beside lower numbers: %w", key, above+1+uint64(w), err)
 		}
 	}

@@ -54,12 +54,13 @@ func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 		return nil, &redlock.ConfigError{What: "schedule", Value: spec, Rule: "counts from the start of the program, so the hosts have no ticks in common; " +
 			`give times of day such as "*/15 * * * *", or use cronlock.Lead, or cronlock.Job with redlock.WithOncePer`}
 	case *cron.SpecSchedule:
-		utc, zone := *parsed, parsed.Location
+		zone := parsed.Location
 		if zone == time.Local { // the spec names no zone
 			zone = schedule.Location()
 		}
 
-		// Cron's parser may return a repeated time of day twice. So it computes in UTC, and InZone applies daylight saving.
+		// In a zone, cron's schedule may tick twice for a repeated time of day. So it computes in UTC, and InZone applies the zone.
+		utc := *parsed
 		utc.Location = time.UTC
 		return marker.InZone(&utc, spec, zone), nil
 	default:

@@ -233,6 +233,9 @@ func (k *lock) Unlock(ctx context.Context) error {
 	return err
 }
 
+// isCancelled reports whether the scheduler or the lock has ended the job's context.
+func (k *lock) isCancelled() bool { return k.stop() != nil || outcome.Loss(k.lease.Context()) != nil }
+
 // record writes the run's outcome, as far as gocron has reported it.
 func (k *lock) record(ctx context.Context, result error, returned bool) {
 	run, recorded := k.lease.Record()
@@ -242,7 +245,7 @@ func (k *lock) record(ctx context.Context, result error, returned bool) {
 		k.lease.MarkFailed("") // the error's text may hold secrets, and the record is kept for long
 	case !returned && k.locker.monitored.Load():
 		k.lease.MarkFailed("the job panicked, or a listener skipped it")
-	case !returned && (k.stop() != nil || outcome.Loss(k.lease.Context()) != nil): // the job may have been stopped
+	case !returned && k.isCancelled(): // the job may have been stopped
 	case returned || run.Rerun: // an unknown outcome stays unknown, unless that would repeat a job that ended well
 		if err := k.lease.MarkDone(ctx); err != nil && !errors.Is(err, redlock.ErrLost) { // Unlock reports a lost lock
 			k.locker.notify(k.job, err)

@@ -82,8 +82,7 @@ func (t *timetable) ask(name string) dueJob {
 			continue
 		}
 		next, _ := job.NextRun() // without it the clock tells the tick
-		// A job whose next run is known goes before one whose next run is not.
-		if first == nil || !next.IsZero() && (due.IsZero() || next.Before(due)) {
+		if first == nil || isSooner(next, due) {
 			first, due = job, next
 		}
 	}
@@ -92,6 +91,14 @@ func (t *timetable) ask(name string) dueJob {
 		return dueJob{err: fmt.Errorf("gocronlock: the scheduler of UseTicks has no job %q; give each scheduler a Locker of its own", name)}
 	}
 	return dueJob{ticks: t.ticksOf(first.Schedule()), due: due}
+}
+
+// isSooner reports whether the time a comes before b. A zero time is unknown, and comes after all others.
+func isSooner(a, b time.Time) bool {
+	if a.IsZero() {
+		return false
+	}
+	return b.IsZero() || a.Before(b)
 }
 
 // ticksOf returns the ticks that all hosts have in common, or nil.
@@ -125,7 +132,7 @@ func (t *timetable) crontab(crontab string) redlock.Schedule {
 		return nil
 	}
 
-	// The parser may return a repeated time of day twice. So it computes in UTC, and InZone applies daylight saving.
+	// In a zone, cron's schedule may tick twice for a repeated time of day. So it computes in UTC, and InZone applies the zone.
 	zone := t.zone
 	if strings.HasPrefix(crontab, "TZ=") || strings.HasPrefix(crontab, "CRON_TZ=") {
 		zone = utc.Location

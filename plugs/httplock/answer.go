@@ -76,13 +76,15 @@ func (a *Answer) Receipt() *Answer {
 
 // hasSameRequest reports whether a and b belong to tries of one request. Earlier versions store and compare only Request.
 func (a *Answer) hasSameRequest(b *Answer) bool {
-	return a.Request == b.Request || a.Multipart != "" && a.Multipart == b.Multipart
+	sameParts := a.Multipart != "" && a.Multipart == b.Multipart
+	return a.Request == b.Request || sameParts
 }
 
 // isTruncated reports whether the body is shorter than its Content-Length, so that no client could read a replay.
 func (a *Answer) isTruncated() bool {
 	length, err := strconv.Atoi(a.Header.Get("Content-Length"))
-	return err == nil && len(a.Body) < length && a.Status != http.StatusNoContent && a.Status != http.StatusNotModified
+	allowsBody := a.Status != http.StatusNoContent && a.Status != http.StatusNotModified
+	return err == nil && len(a.Body) < length && allowsBody
 }
 
 // size returns the bytes of the headers and the body.

@@ -108,8 +108,8 @@ func IdempotentWithOptions(
 
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions || r.Method == http.MethodTrace
-			if safe || r.Header.Get(KeyHeader) == "" && !options.RequireKey {
+			optedOut := r.Header.Get(KeyHeader) == "" && !options.RequireKey
+			if isSafe(r.Method) || optedOut {
 				next.ServeHTTP(w, r)
 			} else if c := m.admit(w, r); c != nil && !m.answerFromStore(r.Context(), w, c) {
 				m.carryOut(w, r, next, c)
@@ -134,6 +134,15 @@ type call struct {
 	lock  string // the name of the key's lock
 	asked Answer // with Request, Multipart and Verifier alone
 	body  []byte
+}
+
+// isSafe reports whether HTTP defines a method as read-only.
+func isSafe(method string) bool {
+	switch method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+		return true
+	}
+	return false
 }
 
 // admit reads a request. It returns nil if it has refused the request.
@@ -242,7 +251,8 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 
 // serve calls the handler, and stores its answer if the status is final, however the handler ends.
 func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *call) error {
-	ctx, returned := r.Context(), false
+	ctx := r.Context()
+	returned := false
 	defer func() {
 		if !w.hasAnswered() {
 			return
@@ -261,8 +271,11 @@ func (m *idempotent) serve(w *writer, r *http.Request, next http.Handler, c *cal
 		}
 
 		w.commit()
+		if !isFinal(w.status) {
+			return
+		}
 		// Once the context is cancelled, a 4xx may only be the handler's way of reporting the cancellation.
-		if !isFinal(w.status) || w.status >= http.StatusBadRequest && ctx.Err() != nil {
+		if w.status >= http.StatusBadRequest && ctx.Err() != nil {
 			return
 		}
 
@@ -296,7 +309,8 @@ func withoutClient(request context.Context) (context.Context, context.CancelFunc
 			cancel(loss)
 		}
 	}
-	stopRequest, stopHeld := context.AfterFunc(request, passOnLoss), context.AfterFunc(held, passOnLoss)
+	stopRequest := context.AfterFunc(request, passOnLoss)
+	stopHeld := context.AfterFunc(held, passOnLoss)
 
 	// WithoutCancel has dropped the deadline, too.
 	stopTimer := func() {}
@@ -304,5 +318,10 @@ func withoutClient(request context.Context) (context.Context, context.CancelFunc
 		ctx, stopTimer = context.WithDeadline(ctx, deadline)
 	}
 
-	return ctx, func() { stopRequest(); stopHeld(); stopTimer(); cancel(nil) }
+	return ctx, func() {
+		stopRequest()
+		stopHeld()
+		stopTimer()
+		cancel(nil)
+	}
 }

@@ -76,13 +76,16 @@ func (m *Memory) Put(_ context.Context, key string, a *Answer) error {
 	default:
 		e.bytes = size
 	}
-	m.byKey[key], m.order = e, append(m.order, e)
+	m.byKey[key] = e
+	m.order = append(m.order, e)
+	m.bytes += e.bytes
 
 	// The oldest answers give up their bytes but keep their keys, so that their retries get a receipt.
-	for m.bytes += e.bytes; m.bytes > m.limits.Bytes; m.shrunk++ {
+	for ; m.bytes > m.limits.Bytes; m.shrunk++ {
 		if oldest := m.order[m.shrunk]; oldest.bytes > 0 {
 			m.bytes -= oldest.bytes
-			oldest.answer, oldest.bytes = oldest.answer.Receipt(), 0
+			oldest.answer = oldest.answer.Receipt()
+			oldest.bytes = 0
 		}
 	}
 	return nil
@@ -96,7 +99,9 @@ func (m *Memory) expire() {
 			delete(m.byKey, oldest.key)
 		}
 
-		m.shrunk, m.bytes = max(m.shrunk-1, 0), m.bytes-oldest.bytes
-		m.order[0], m.order = nil, m.order[1:] // nil, or the array would keep the answer alive
+		m.shrunk = max(m.shrunk-1, 0)
+		m.bytes -= oldest.bytes
+		m.order[0] = nil // or the array would keep the answer alive
+		m.order = m.order[1:]
 	}
 }

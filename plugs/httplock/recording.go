@@ -84,17 +84,22 @@ func (r *recording) release() {
 func (r *recording) abandon() {
 	if r != nil {
 		r.release()
-		r.body, r.abandoned = nil, true
+		r.body = nil
+		r.abandoned = true
 	}
 }
 
 // answer returns the response to store, without its cookies, or a receipt if the body was not recorded in full.
 func (r *recording) answer(asked Answer, status int) *Answer {
-	asked.Status, asked.Header, asked.Body = status, withoutCookies(r.changed), bytes.Clone(r.body)
+	asked.Status = status
+	asked.Header = withoutCookies(r.changed)
+	asked.Body = bytes.Clone(r.body)
 
 	// An adapter for gin may write past the recording. Only gin's own count then shows that there was a body.
 	gin, underGin := beneath[ginWriter](r.client)
-	if bypassed := underGin && gin.Size() > 0 && len(r.body) == 0; bypassed || r.abandoned || asked.isTruncated() || asked.size() > r.limit {
+	bypassed := underGin && gin.Size() > 0 && len(r.body) == 0
+	incomplete := bypassed || r.abandoned || asked.isTruncated()
+	if incomplete || asked.size() > r.limit {
 		return asked.Receipt()
 	}
 	return &asked

@@ -61,8 +61,11 @@ func (w *writer) isStatusProposed() bool {
 
 // hasAnswered reports whether the handler has given a status.
 func (w *writer) hasAnswered() bool {
+	if w.status != 0 {
+		return true
+	}
 	gin, underGin := beneath[ginWriter](w.inner)
-	return w.status != 0 || underGin && gin.Size() >= 0 // an adapter may write past this writer
+	return underGin && gin.Size() >= 0 // an adapter may write past this writer
 }
 
 // result returns nil if a handler that has returned gave an answer below 500. ctx is the handler's context.
@@ -91,7 +94,8 @@ func (w *writer) refuse(err error) {
 // commit fixes the status and the headers, as the first byte of a body does.
 func (w *writer) commit() {
 	if !w.committed {
-		w.status, w.committed = cmp.Or(w.status, http.StatusOK), true
+		w.status = cmp.Or(w.status, http.StatusOK)
+		w.committed = true
 		w.recording.noteHeader(w.Header())
 	}
 }
@@ -110,7 +114,8 @@ func (w *writer) WriteHeader(status int) {
 		w.commit()
 	}
 
-	if !w.committed && (status >= http.StatusOK || status == http.StatusSwitchingProtocols) { // the others are notices
+	isNotice := status < http.StatusOK && status != http.StatusSwitchingProtocols
+	if !w.committed && !isNotice {
 		w.status = status
 		if !underGin {
 			w.commit()

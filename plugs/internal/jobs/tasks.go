@@ -117,5 +117,9 @@ func judgeRefusal(name string, refusal error) (again bool, err error) {
 // attempt, or a task that is always too slow would come again for ever.
 func isOutOfTime(loss error) bool {
 	lost, ok := errtype.As[*redlock.LostError](loss)
-	return ok && (lost.Reason == redlock.LostMaxHold || lost.Reason == redlock.LostExpired && !lost.Stalled)
+	if !ok {
+		return false
+	}
+	outlivedTTL := lost.Reason == redlock.LostExpired && !lost.Stalled
+	return lost.Reason == redlock.LostMaxHold || outlivedTTL
 }

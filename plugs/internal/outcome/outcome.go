@@ -93,7 +93,12 @@ func Judge(ctx context.Context, err error) Result {
 	if err == nil {
 		return Result{Verdict: Succeeded}
 	}
-	if loss := Loss(ctx); loss != nil && (errors.Is(err, context.Canceled) || isOfLock(err)) {
+
+	loss := Loss(ctx)
+	if loss == nil {
+		return Result{Verdict: Failed, Err: err}
+	}
+	if errors.Is(err, context.Canceled) || isOfLock(err) {
 		return Result{Verdict: Stopped, Err: loss}
 	}
 	return Result{Verdict: Failed, Err: err}

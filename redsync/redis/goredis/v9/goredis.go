@@ -44,7 +44,10 @@ func voters(c goredis.UniversalClient, alone bool) ([]redlock.Node, error) {
 	switch c := c.(type) {
 	case *goredis.ClusterClient:
 		if opt := *c.Options(); !alone && !sentinel.IsFailoverCluster(c) {
-			opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false // they are for the program's own reads
+			// These three are for the program's own reads.
+			opt.ReadOnly = false
+			opt.RouteByLatency = false
+			opt.RouteRandomly = false
 			return redlock.Cluster(&opt, 1), nil
 		}
 	case *goredis.Ring:
