@@ -89,34 +89,36 @@ func TestAdmission_TakesFixedRoundTrips(t *testing.T) {
 // A call that ends while its record is on its way uses up nothing, be it by Close or by its context.
 func TestAdmission_IsWithdrawnWhenCutShort(t *testing.T) {
 	for _, closes := range []bool{false, true} {
-		forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
-			written := make(chan struct{})
-			tell := sync.OnceFunc(func() { close(written) })
-			l := w.through(func(b batch) error {
-				err := b.send()
-				if b.writesARecord() {
-					tell()
-					time.Sleep(time.Millisecond)
-				}
-				return err
+		t.Run(fmt.Sprintf("closes=%t", closes), func(t *testing.T) {
+			forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
+				written := make(chan struct{})
+				tell := sync.OnceFunc(func() { close(written) })
+				l := w.through(func(b batch) error {
+					err := b.send()
+					if b.writesARecord() {
+						tell()
+						time.Sleep(time.Millisecond)
+					}
+					return err
+				})
+				locktest.StopListWatch(l) // which Close would wait for first
+
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				want := map[bool]error{true: redlock.ErrClosed, false: context.Canceled}[closes]
+				go func() {
+					<-written
+					if closes {
+						_ = l.Close()
+					}
+					cancel()
+				}()
+
+				require.ErrorIs(t, errOf(l.Acquire(ctx, "job", step)), want)
+
+				time.Sleep(time.Minute)
+				require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
 			})
-			locktest.StopListWatch(l) // which Close would wait for first
-
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			want := map[bool]error{true: redlock.ErrClosed, false: context.Canceled}[closes]
-			go func() {
-				<-written
-				if closes {
-					_ = l.Close()
-				}
-				cancel()
-			}()
-
-			require.ErrorIs(t, errOf(l.Acquire(ctx, "job", step)), want)
-
-			time.Sleep(time.Minute)
-			require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
 		})
 	}
 }

@@ -129,7 +129,7 @@ func TestAcquireAll_TakesAtMost128Names_OnRedis(t *testing.T) {
 	require.NoError(t, all.Extend(t.Context(), 10*time.Second))
 	for _, name := range []string{names[0], names[127]} {
 		s := statusOf(t, l, name)
-		require.Equal(t, []string{all.Token(), "me"}, []string{s.Token, s.Label})
+		require.Equal(t, []string{all.Token(), "me"}, []string{s.Token, s.Label}, name)
 	}
 
 	require.NoError(t, all.Release(t.Context()))
@@ -555,7 +555,7 @@ func TestAcquireAll_GoesAheadOfSharedPollsWhenItAsks(t *testing.T) {
 
 func TestAcquireAll_AbridgesOnlyLongNamesInErrors(t *testing.T) {
 	for _, rest := range []string{strings.Repeat("x", 509), strings.Repeat("x", 510), strings.Repeat("x", 4093), strings.Repeat(", x", 1364)} {
-		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d bytes from %.3q", len(rest), rest), setup{nodes: 1}, func(t *testing.T, w *world) {
 			var names []string
 			for i := range 128 {
 				names = append(names, fmt.Sprintf("%03d%s", i, rest))
@@ -570,7 +570,7 @@ func TestAcquireAll_AbridgesOnlyLongNamesInErrors(t *testing.T) {
 				if len(names[0]) <= 512 {
 					require.ErrorContains(t, err, held.Name)
 				} else {
-					require.Less(t, len(err.Error()), 12_000)
+					require.Less(t, len(err.Error()), 12_000, "%T", err)
 				}
 			}
 		})

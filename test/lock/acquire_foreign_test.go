@@ -164,7 +164,7 @@ func TestAcquire_FollowsAForeignHolder(t *testing.T) {
 // Redisson's keys expire, and its holders are no fault.
 func TestAcquire_LogsAForeignKeyOnlyWithoutATTL(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Hour, 0} {
-		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("TTL %v", ttl), setup{nodes: 1}, func(t *testing.T, w *world) {
 			log := &locktest.ListHost{}
 			l := w.locker(logTo(log))
 			w.mems[0].PutType("lock:x", "hash", ttl)
@@ -184,7 +184,7 @@ func TestInspect_GivesAForeignHolderTheTTLOfAQuorum(t *testing.T) {
 		{[]time.Duration{0, time.Minute}, time.Minute},
 		{[]time.Duration{0, time.Minute, 0}, -1},
 	} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprint(c), setup{}, func(t *testing.T, w *world) {
 			for i, ttl := range c.ttls {
 				w.mems[i].PutType("lock:x", "hash", ttl)
 			}

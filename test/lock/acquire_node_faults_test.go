@@ -290,35 +290,39 @@ func TestAcquire_SurvivesTheLossOfTheScriptCache_OnRedis(t *testing.T) {
 func TestTryAcquire_FailsOnFullServersWhileLeasesGoOn_OnRedis(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 3} {
-		servers, label := startServers(t, n), redlock.WithLabel("me")
-		l := servers.connected(t)
-		leases := []*redlock.Lease{
-			acquire(t, l, "plain"),
-			acquire(t, l, "labelled", label),
-			acquire(t, l, "fenced", redlock.WithFencing()),
-			acquire(t, l, "fair", redlock.WithFair()),
-			acquire(t, l, "job", redlock.WithOncePer(time.Hour), redlock.WithCrashPause(time.Minute)),
-			acquireShared(t, l, "shared"),
-			acquireAll(t, l, []string{"several", "several too"}, label),
-		}
-		for _, lease := range leases {
-			servers.await(t, "lock:"+lease.Names()[0], true)
-		}
+		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
+			servers, label := startServers(t, n), redlock.WithLabel("me")
+			l := servers.connected(t)
+			leases := []*redlock.Lease{
+				acquire(t, l, "plain"),
+				acquire(t, l, "labelled", label),
+				acquire(t, l, "fenced", redlock.WithFencing()),
+				acquire(t, l, "fair", redlock.WithFair()),
+				acquire(t, l, "job", redlock.WithOncePer(time.Hour), redlock.WithCrashPause(time.Minute)),
+				acquireShared(t, l, "shared"),
+				acquireAll(t, l, []string{"several", "several too"}, label),
+			}
+			for _, lease := range leases {
+				servers.await(t, "lock:"+lease.Names()[0], true)
+			}
 
-		servers.do(t, "config", "set", "maxmemory", "1")
-		for _, err := range []error{errOf(l.TryAcquire(t.Context(), "new")), errOf(l.AcquireShared(t.Context(), "shared", redlock.WithWait(0)))} {
-			requireError(t, err, redlock.ErrNoQuorum, "OOM")
-			require.NotErrorIs(t, err, redlock.ErrHeld)
-		}
+			servers.do(t, "config", "set", "maxmemory", "1")
+			for _, err := range []error{
+				errOf(l.TryAcquire(t.Context(), "new")), errOf(l.AcquireShared(t.Context(), "shared", redlock.WithWait(0))),
+			} {
+				requireError(t, err, redlock.ErrNoQuorum, "OOM")
+				require.NotErrorIs(t, err, redlock.ErrHeld)
+			}
 
-		for _, lease := range leases {
-			key := "lock:" + lease.Names()[0]
-			require.NoError(t, lease.Extend(t.Context(), 10*time.Second), key)
-			require.NoError(t, lease.Extend(t.Context(), 5*time.Second), key)
-			require.Greater(t, servers[0].admin.PTTL(t.Context(), key).Val(), 5*time.Second, key)
-			require.NoError(t, lease.Release(t.Context()), key)
-			servers.await(t, key, false)
-		}
+			for _, lease := range leases {
+				key := "lock:" + lease.Names()[0]
+				require.NoError(t, lease.Extend(t.Context(), 10*time.Second), key)
+				require.NoError(t, lease.Extend(t.Context(), 5*time.Second), key)
+				require.Greater(t, servers[0].admin.PTTL(t.Context(), key).Val(), 5*time.Second, key)
+				require.NoError(t, lease.Release(t.Context()), key)
+				servers.await(t, key, false)
+			}
+		})
 	}
 }
 
@@ -363,7 +367,9 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 			start := time.Now()
 			require.Eventually(t, func() bool {
 				_, err := l.TryAcquire(t.Context(), "x")
-				require.Error(t, err)
+				if !errors.Is(err, c.is) {
+					require.ErrorIs(t, err, redlock.ErrNoQuorum, "until a majority has refused the seal")
+				}
 				for _, says := range c.says {
 					if !strings.Contains(err.Error(), says) {
 						return false
@@ -430,7 +436,7 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 			requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined, "it evicted keys")
 			require.ErrorContains(t, errOf(nodes.NewLocker(t).TryAcquire(t.Context(), "y")), "it evicted keys", "who was not there hears of it, too")
 			acquire(t, b, "x")
-			require.Error(t, lease.Err(), "it had ended by then")
+			requireLost(t, lease.Err(), redlock.LostExpired) // it had ended before b acquired the lock
 			nodes.At(0).Delete("lock:x")
 		}
 

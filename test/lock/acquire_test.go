@@ -32,23 +32,25 @@ import (
 func TestAcquire_GivesALeaseToExtendAndRelease_OnRedis(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 3, 5} {
-		servers := startServers(t, n)
-		l := servers.connected(t)
+		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
+			servers := startServers(t, n)
+			l := servers.connected(t)
 
-		lease := acquire(t, l, "x", redlock.WithLabel("me"))
-		s := statusOf(t, l, "x")
-		require.True(t, s.Held)
-		require.Equal(t, lease.Token(), s.Token)
-		require.Equal(t, "me", s.Label)
-		require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+			lease := acquire(t, l, "x", redlock.WithLabel("me"))
+			s := statusOf(t, l, "x")
+			require.True(t, s.Held)
+			require.Equal(t, lease.Token(), s.Token)
+			require.Equal(t, "me", s.Label)
+			require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 
-		require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
-		require.NoError(t, lease.Release(t.Context()))
-		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrReleased)
+			require.NoError(t, lease.Extend(t.Context(), 5*time.Second))
+			require.NoError(t, lease.Release(t.Context()))
+			require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrReleased)
 
-		for _, r := range l.Check(t.Context()) {
-			require.True(t, r.OK, "%+v", r)
-		}
+			for _, r := range l.Check(t.Context()) {
+				require.True(t, r.OK, "%+v", r)
+			}
+		})
 	}
 }
 
@@ -274,7 +276,7 @@ func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
 
 func TestAcquire_SendsNothingUnderACancelledContext(t *testing.T) {
 	for _, nodes := range []int{1, 3} { // with one, the caller's own goroutine sends
-		inWorld(t, setup{nodes: nodes}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d nodes", nodes), setup{nodes: nodes}, func(t *testing.T, w *world) {
 			c := w.spy()
 			w.warm(c)
 			before := c.count(backend.Acquire)

@@ -418,7 +418,8 @@ func playRunningJob(t *testing.T, p *play) {
 		}
 
 		err := p.l.Do(p.ctx, "x", nothing, hourly, noWait)
-		require.Error(t, err)
+		// The job is refused for its run record or its holder, unless too few nodes answer.
+		require.True(t, errors.Is(err, redlock.ErrDone) || errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum), "%v", err)
 		require.NotErrorIs(t, err, redlock.ErrRunFailed)
 	})
 }

@@ -106,9 +106,9 @@ func requireGrantsScale(t *testing.T, processes int, opts ...redlock.LockOption)
 	t.Helper()
 	few, many := costOfGrants(t, 20, opts...), costOfGrants(t, processes, opts...)
 	for _, c := range []grantCost{few, many} {
-		require.LessOrEqual(t, c.gap, 2.2)
-		require.Zero(t, c.overtakes)
-		require.LessOrEqual(t, c.pollRate, 2.0)
+		require.LessOrEqual(t, c.gap, 2.2, "%+v", c)
+		require.Zero(t, c.overtakes, "%+v", c)
+		require.LessOrEqual(t, c.pollRate, 2.0, "%+v", c)
 	}
 	require.LessOrEqual(t, many.calls, 2*few.calls)
 }

@@ -26,15 +26,15 @@ func TestP05_Do_ReleasesHoweverItsFunctionEnds(t *testing.T) {
 
 			err := l.Do(cancelling(t, time.Second, cause), "x", func(ctx context.Context) error {
 				<-ctx.Done()
-				require.ErrorIs(t, ctx.Err(), context.Canceled)
-				require.ErrorIs(t, context.Cause(ctx), cause)
+				require.ErrorIs(t, ctx.Err(), context.Canceled, "the function returns %v", result)
+				require.ErrorIs(t, context.Cause(ctx), cause, "the function returns %v", result)
 				lease, ok := redlock.FromContext(ctx)
-				require.True(t, ok)
+				require.True(t, ok, "the function returns %v", result)
 				require.NoError(t, lease.Err(), "cancelling the call does not lose the lease")
 				return result
 			})
 			require.ErrorIs(t, err, result)
-			require.NotErrorIs(t, err, redlock.ErrLost)
+			require.NotErrorIs(t, err, redlock.ErrLost, "the function returns %v", result)
 			w.gone("lock:x")
 		}
 

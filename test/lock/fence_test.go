@@ -221,7 +221,7 @@ func TestWithFencing_NamesNodesRetiredBeforeTheWriteBack(t *testing.T) {
 // A counter that another Locker has made costs no second round trip.
 func TestWithFencing_TakesOneRoundTripAtAnyDistance(t *testing.T) {
 	for _, trip := range []time.Duration{node.NearLink, 20 * time.Millisecond} {
-		inWorld(t, setup{nodes: 1, opts: []redlock.Option{redlock.WithFencing()}}, func(t *testing.T, w *world) {
+		inCase(t, trip.String(), setup{nodes: 1, opts: []redlock.Option{redlock.WithFencing()}}, func(t *testing.T, w *world) {
 			w.mems.Delay(trip)
 			a, b := w.connected(), w.connected()
 			var last redlock.Fence
@@ -332,16 +332,16 @@ func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 		w.mems[0].Hang()
 		w.mems[2].Hang()
 		time.AfterFunc(q/2+2*time.Second, func() { w.mems[0].Resume(); w.mems[2].Resume() })
-		if lease, err := a.TryAcquire(t.Context(), "x"); err == nil {
-			require.Greater(t, lease.Fence(), second)
-		}
+
+		// Both answer within the node timeout, and are a quorum by then: the lock is granted, though neither knows the second grant.
+		require.Greater(t, tryAcquire(t, a, "x").Fence(), second)
 	})
 }
 
 // Earlier leases of the process do not change the limit.
 func TestWithFencing_KeepsTheLimitOfHandOvers(t *testing.T) {
 	for before := range 4 {
-		inWorld(t, fencedSetup, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d earlier leases", before), fencedSetup, func(t *testing.T, w *world) {
 			a, b := w.process(), w.process()
 			for range before {
 				locktest.GrantedFence(t, a)

@@ -96,7 +96,7 @@ func TestHeld_CountsByMajority(t *testing.T) {
 		all, err = l.Held(t.Context(), "")
 		require.NoError(t, err, "a minority is down")
 		require.Equal(t, []string{"two"}, namesOf(all))
-		require.Error(t, all[0].Nodes[2].Err)
+		require.EqualError(t, all[0].Nodes[2].Err, "dial mem2: connection refused")
 
 		w.mems[1].Kill()
 		requireError(t, errOf(l.Held(t.Context(), "t*")), redlock.ErrNoQuorum, `"t*"`, "mem1")
@@ -148,7 +148,7 @@ func TestHeld_MatchesAnyBytes(t *testing.T) {
 			"?": {"\ufffd", "\xfe", "\xff"}, "*???": {stars, "aab"}, "*ab**": {"aab"}, strings.Repeat(`\*`, 4096): {stars},
 		} {
 			all, err := l.Held(t.Context(), pattern)
-			require.NoError(t, err)
+			require.NoError(t, err, "pattern %q", pattern)
 			require.Equal(t, want, namesOf(all), "%.20q", pattern)
 		}
 	})
@@ -166,7 +166,7 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 			"*b": {"a/b", "ab"}, "b[1]": {"b[1]"}, "b[*": {"b[1]"}, "a?": {"a*", "ab"}, "none*": nil,
 		} {
 			all, err := l.Held(t.Context(), pattern)
-			require.NoError(t, err)
+			require.NoError(t, err, "pattern %q", pattern)
 			require.Equal(t, want, namesOf(all), pattern)
 		}
 
@@ -218,8 +218,8 @@ func TestHeld_FindsEveryLockOfACluster(t *testing.T) {
 
 		for _, pattern := range []string{"with*", "with a bucket"} {
 			all, err = l.Held(t.Context(), pattern)
-			require.NoError(t, err)
-			require.Equal(t, []string{"with a bucket"}, namesOf(all))
+			require.NoError(t, err, "pattern %q", pattern)
+			require.Equal(t, []string{"with a bucket"}, namesOf(all), "pattern %q", pattern)
 			for _, mem := range f.Mems {
 				mem.Refuse(backend.Keys, errors.New("ERR an exact name needs no scan"))
 			}
@@ -284,8 +284,8 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 		require.Equal(t, s.Waiting[0].Process, s.Waiting[2].Process)
 		for i, want := range []redlock.Waiting{{Label: "fair one", Callers: 1, Fair: true}, {Label: "web 1", Callers: 200}, {Callers: 3, Shared: true}} {
 			entry := s.Waiting[i]
-			require.WithinDuration(t, began.Add(time.Duration(i)*2*time.Second), entry.Since, 100*time.Millisecond)
-			require.Regexp(t, "^"+entry.Process+`\.\d+$`, entry.ID)
+			require.WithinDuration(t, began.Add(time.Duration(i)*2*time.Second), entry.Since, 100*time.Millisecond, "waiter %d", i)
+			require.Regexp(t, "^"+entry.Process+`\.\d+$`, entry.ID, "waiter %d", i)
 			want.Process, want.ID, want.Since = entry.Process, entry.ID, entry.Since
 			require.Equal(t, want, entry)
 		}
@@ -373,8 +373,8 @@ func TestBusy_DoubtsALockOfAClusterOnlyBesideASilentMaster(t *testing.T) {
 
 		for _, want := range [][]string{nil, {"x"}} {
 			all, inDoubt, err := nodeset.CommandAPIOf(l).Busy(t.Context(), "")
-			require.NoError(t, err)
-			require.Empty(t, all)
+			require.NoError(t, err, "with %q in doubt", want)
+			require.Empty(t, all, "with %q in doubt", want)
 			require.Equal(t, want, inDoubt)
 			c.Mems[1].Kill()
 		}
@@ -440,7 +440,7 @@ func busy(t *testing.T, s *realServer) {
 // A lock that passes from holder to holder is in every list, with about all its callers.
 func TestBusy_CountsCallersWhileHoldersChange(t *testing.T) {
 	for _, processes := range []int{1, 2} {
-		inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d processes", processes), setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 			all := w.processes(3)
 			for i, m := range w.mems {
 				m.Delay(time.Duration(i+1) * time.Millisecond)
@@ -488,7 +488,7 @@ func TestBusy_ListsAReservedLock(t *testing.T) {
 // Busy finds waiters without a holder, such as those of a semaphore, wherever their queue lies. Held does not.
 func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 	for _, cluster := range []bool{false, true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("cluster=%t", cluster), setup{}, func(t *testing.T, w *world) {
 			l, other := w.locker(), w.locker()
 			if f := locktest.NewFakeCluster(4, 4); cluster {
 				l, other = locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
@@ -506,7 +506,7 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 
 			for pattern, want := range map[string][]string{"": {"pool#*", "pool#0"}, "po*": {"pool#*", "pool#0"}, `pool#\*`: {"pool#*"}, "ool*": nil, "q*": nil} {
 				busy, err := l.Busy(t.Context(), pattern)
-				require.NoError(t, err)
+				require.NoError(t, err, "pattern %q", pattern)
 				require.Equal(t, want, namesOf(busy), pattern)
 			}
 

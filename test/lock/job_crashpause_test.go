@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,7 +79,7 @@ func TestWithCrashPause_PausesAfterALoss(t *testing.T) {
 // The caller that begins or ends a pause lacks the lock on one node, as the winner of a split vote does.
 func TestWithCrashPause_PausesOncePerCrash(t *testing.T) {
 	for _, resets := range []bool{false, true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("resets=%t", resets), setup{}, func(t *testing.T, w *world) {
 			l := w.locker(redlock.WithCrashPause(time.Minute), redlock.WithWait(0))
 			w.mems.Put(backend.CrashPrefix+"lock:job", "crashed", time.Hour)
 			w.mems[2].Put("lock:job", "a rival", time.Second)

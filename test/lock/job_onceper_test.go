@@ -101,7 +101,8 @@ func TestWithOncePer_DoesNotWaitForTheRun(t *testing.T) {
 
 func TestWithOncePer_RepeatsACrashedRunOnlyWithRerun(t *testing.T) {
 	for want, opts := range map[error][]redlock.Option{redlock.ErrDone: nil, nil: {redlock.WithRerun()}} {
-		inWorld(t, setup{opts: append(opts, redlock.WithOncePer(12*time.Hour))}, func(t *testing.T, w *world) {
+		name := fmt.Sprintf("rerun=%t", want == nil)
+		inCase(t, name, setup{opts: append(opts, redlock.WithOncePer(12*time.Hour))}, func(t *testing.T, w *world) {
 			host := w.locker()
 			acquire(t, host, "job")
 			time.Sleep(10 * time.Second)
@@ -116,7 +117,7 @@ func TestWithOncePer_RepeatsACrashedRunOnlyWithRerun(t *testing.T) {
 func TestWithOncePer_RunsOnceBesideAPausedHost(t *testing.T) {
 	for request := range 8 {
 		for _, nodes := range []int{1, 3} {
-			inWorld(t, setup{nodes: nodes}, func(t *testing.T, w *world) {
+			inCase(t, fmt.Sprintf("%d nodes, request %d", nodes, request), setup{nodes: nodes}, func(t *testing.T, w *world) {
 				until := sync.OnceValue(func() time.Time { return time.Now().Add(15 * time.Second) })
 				passed := make([]atomic.Int32, nodes)
 				paused := w.through(func(b batch) error {
@@ -173,7 +174,7 @@ func TestWithOncePer_OutlivesNodesThatLoseTheirData(t *testing.T) {
 // All nodes lose the record between two reads, or a majority does and the others are down at the next one.
 func TestWithOncePer_RunsAgainWhenAllCopiesAreLost(t *testing.T) {
 	for _, forget := range []int{3, 2} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d nodes forget", forget), setup{}, func(t *testing.T, w *world) {
 			l := w.locker()
 			try := func(name string, opts ...redlock.LockOption) error {
 				return l.Do(t.Context(), name, nothing, opts...)
@@ -321,7 +322,7 @@ func TestWithOncePer_ReportsNothingToAFrequentCaller(t *testing.T) {
 
 func TestWithOncePer_AppliesAShorterPeriodAtOnce(t *testing.T) {
 	for _, older := range []bool{false, true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("older=%t", older), setup{}, func(t *testing.T, w *world) {
 			l := w.locker()
 			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(15*day)))
 			synctest.Wait()
@@ -535,7 +536,7 @@ var steps = map[string]func() redlock.LockOption{
 // A node that was away shows a run whose withdrawal the others have long dropped from their history.
 func TestUnmark_OutlastsTheHistory(t *testing.T) {
 	for _, step := range []string{"period", "tick"} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, step, setup{}, func(t *testing.T, w *world) {
 			l, once := w.locker(), steps[step]()
 			for range 30 {
 				lease := acquire(t, l, "job", once)

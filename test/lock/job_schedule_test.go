@@ -217,7 +217,7 @@ func TestWithTick_RefusesImplausibleTicks(t *testing.T) {
 // Two near nodes have lost the run. A far one is heard if it answers within an eighth of the node timeout.
 func TestWithTick_HearsAFarNodeWithinTheTimeout(t *testing.T) {
 	for timeout, want := range map[time.Duration]error{250 * time.Millisecond: nil, time.Second: redlock.ErrDone} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("timeout %v", timeout), setup{}, func(t *testing.T, w *world) {
 			l, tick := w.locker(redlock.WithNodeTimeout(timeout)), redlock.WithTick(time.Now())
 			require.NoError(t, runJob(t, l, nil, tick))
 			time.Sleep(time.Minute)
@@ -306,10 +306,10 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 
 			done, last := requireDone(t, runJob(t, other, nil, hourly)), jobOf(t, other).Runs[0]
 			require.Equal(t, []any{c.outcome, c.reason, c.outcome, c.reason, "host 1"}, []any{done.Outcome, done.Reason, last.Outcome, last.Reason, last.Label})
-			require.Equal(t, c.outcome.IsFailure(), errors.Is(done, redlock.ErrRunFailed))
+			require.Equal(t, c.outcome.IsFailure(), errors.Is(done, redlock.ErrRunFailed), "outcome %v", c.outcome)
 			require.Equal(t, c.outcome == redlock.RunFailed, strings.Contains(done.Error(), "WithRerun"), "%v", done)
 			require.Equal(t, c.outcome == redlock.RunLost, strings.Contains(done.Error(), "may have finished"), "%v", done)
-			require.Equal(t, c.outcome == redlock.RunLost || c.outcome == redlock.RunRunning, last.End.IsZero())
+			require.Equal(t, c.outcome == redlock.RunLost || c.outcome == redlock.RunRunning, last.End.IsZero(), "outcome %v", c.outcome)
 			time.Sleep(time.Hour)
 		}
 	})

@@ -127,15 +127,17 @@ func overtakingDelay(b batch, isOfStalledHost bool) time.Duration {
 
 func TestAdmission_IsWithdrawnAfterAStall(t *testing.T) {
 	for _, exits := range []bool{false, true} {
-		forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
-			l := w.stalledAtRecord(2 * time.Second)
-			require.ErrorIs(t, runJob(t, l, nil, step, redlock.WithWait(0)), redlock.ErrNoQuorum)
-			if exits {
-				require.NoError(t, l.Close())
-			}
+		t.Run(fmt.Sprintf("exits=%t", exits), func(t *testing.T) {
+			forEachStep(t, func(t *testing.T, w *world, step redlock.LockOption) {
+				l := w.stalledAtRecord(2 * time.Second)
+				require.ErrorIs(t, runJob(t, l, nil, step, redlock.WithWait(0)), redlock.ErrNoQuorum)
+				if exits {
+					require.NoError(t, l.Close())
+				}
 
-			time.Sleep(3 * time.Second)
-			require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
+				time.Sleep(3 * time.Second)
+				require.NoError(t, runJob(t, w.locker(), nil, step, redlock.WithWait(0)))
+			})
 		})
 	}
 }

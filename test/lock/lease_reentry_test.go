@@ -39,12 +39,12 @@ func TestAcquire_LeavesAnEarlierLeaseOfItsLockerAlone(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			start := time.Now()
 			second, err := a.Acquire(ctx, "x", opts...)
-			require.Equal(t, 300*time.Millisecond, time.Since(start))
-			require.Nil(t, second)
-			require.ErrorIs(t, err, context.DeadlineExceeded)
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.Equal(t, 300*time.Millisecond, time.Since(start), "reentry: %t", opts != nil)
+			require.Nil(t, second, "reentry: %t", opts != nil)
+			require.ErrorIs(t, err, context.DeadlineExceeded, "reentry: %t", opts != nil)
+			require.ErrorIs(t, err, redlock.ErrHeld, "reentry: %t", opts != nil)
 			cancel()
-			require.ErrorIs(t, errOf(a.TryAcquire(t.Context(), "x", opts...)), redlock.ErrHeld)
+			require.ErrorIs(t, errOf(a.TryAcquire(t.Context(), "x", opts...)), redlock.ErrHeld, "reentry: %t", opts != nil)
 		}
 
 		// With that context it would wait for itself, so it is refused at once.
@@ -114,15 +114,15 @@ func TestWithReentry_ChangesNothingOfTheOuterLease(t *testing.T) {
 
 		for _, ttl := range []time.Duration{time.Second, 8 * time.Second} {
 			inner := nested(t, a, outer, redlock.WithTTL(ttl), redlock.WithRenewal(), redlock.WithLabel("inner"))
-			require.Equal(t, until, inner.Until())
+			require.Equal(t, until, inner.Until(), "TTL %v", ttl)
 			time.Sleep(500 * time.Millisecond)
 			require.NoError(t, inner.Release(t.Context()))
-			require.Equal(t, until, outer.Until())
+			require.Equal(t, until, outer.Until(), "TTL %v", ttl)
 		}
 		require.Zero(t, a.count(backend.Extend))
 
-		for _, opt := range []redlock.LockOption{redlock.WithMaxHold(time.Second), redlock.WithMinHold(time.Second)} {
-			require.ErrorIs(t, errOf(a.Acquire(outer.Context(), "x", redlock.WithReentry(), opt)), redlock.ErrConfig)
+		for i, opt := range []redlock.LockOption{redlock.WithMaxHold(time.Second), redlock.WithMinHold(time.Second)} {
+			require.ErrorIs(t, errOf(a.Acquire(outer.Context(), "x", redlock.WithReentry(), opt)), redlock.ErrConfig, "option %d", i)
 		}
 
 		inner := nested(t, a, outer)
@@ -142,7 +142,7 @@ func TestWithReentry_SharesOneRenewal(t *testing.T) {
 		all := []*redlock.Lease{outer}
 		for _, ttl := range []time.Duration{time.Second, 10 * time.Second} {
 			inner, err := a.Acquire(all[len(all)-1].Context(), "x", redlock.WithTTL(ttl))
-			require.NoError(t, err)
+			require.NoError(t, err, "TTL %v", ttl)
 			require.Equal(t, until, outer.Until(), "a nested TTL of %v changes nothing", ttl)
 			all = append(all, inner)
 		}
@@ -388,7 +388,7 @@ func TestWithReentry_NestsAReaderInItsShard(t *testing.T) {
 		require.NoError(t, s.Init(w.ctx))
 		for _, name := range []string{"a", "b", "c", "d"} {
 			read := func(ctx context.Context) error { return s.DoShared(ctx, name, nothing, redlock.WithReentry()) }
-			require.NoError(t, errors.Join(s.Do(w.ctx, name, read), s.DoShared(w.ctx, name, read)))
+			require.NoError(t, errors.Join(s.Do(w.ctx, name, read), s.DoShared(w.ctx, name, read)), name)
 		}
 	})
 }

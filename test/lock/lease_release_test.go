@@ -37,13 +37,15 @@ func TestP07_Release_SucceedsWithOneNodeDown(t *testing.T) {
 		h := r.read()
 		require.NotEmpty(t, h.down)
 		require.Equal(t, "mem2", h.down[0].Node)
-		require.Error(t, h.down[0].Err)
+		require.EqualError(t, h.down[0].Err, "dial mem2: connection refused")
 		require.Len(t, h.released, 1)
 		require.NoError(t, h.released[0].Err)
 
-		for _, err := range []error{lease.Release(t.Context()), lease.Extend(t.Context(), time.Second), lease.Err(), context.Cause(lease.Context())} {
-			require.ErrorIs(t, err, redlock.ErrReleased)
-			require.NotErrorIs(t, err, redlock.ErrLost)
+		for i, err := range []error{
+			lease.Release(t.Context()), lease.Extend(t.Context(), time.Second), lease.Err(), context.Cause(lease.Context()),
+		} {
+			require.ErrorIs(t, err, redlock.ErrReleased, "call %d", i)
+			require.NotErrorIs(t, err, redlock.ErrLost, "call %d", i)
 		}
 	})
 }
@@ -166,7 +168,7 @@ func TestP07_Release_ReportsARestartOnlyWithBestEffort(t *testing.T) {
 				l := w.connected()
 				lease := acquire(t, l, "x")
 				fault.begin(w.mems)
-				require.Error(t, l.Health(t.Context()).Err()) // so that only an owed delete reaches the server
+				require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrNoQuorum) // so that only an owed delete reaches the server
 				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 
 				w.mems.Forget()
@@ -399,7 +401,7 @@ func TestRelease_QuotesServersThatRefuseIt_OnRedis(t *testing.T) {
 			}
 			require.ErrorContains(t, err, c.word)
 			require.ErrorIs(t, lease.Err(), redlock.ErrReleased)
-			require.Error(t, lease.Context().Err())
+			require.ErrorIs(t, lease.Context().Err(), context.Canceled)
 
 			// Nothing renews the keys that could not be deleted.
 			for _, s := range servers[:2] {

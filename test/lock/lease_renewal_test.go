@@ -315,9 +315,11 @@ func TestLostError_SaysWhatTheNodesAnswered(t *testing.T) {
 			c.fault(w.mems[0])
 			c.fault(w.mems[1])
 			<-lease.Context().Done()
-			for _, err := range []error{context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context())} {
-				require.ErrorIs(t, err, redlock.ErrLost)
-				require.Regexp(t, "mem0, mem1: extend: .*"+c.says, err.Error())
+			for i, err := range []error{
+				context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context()),
+			} {
+				require.ErrorIs(t, err, redlock.ErrLost, "call %d", i)
+				require.Regexp(t, "mem0, mem1: extend: .*"+c.says, err.Error(), "call %d", i)
 				require.NotContains(t, err.Error(), "mem2")
 			}
 		})

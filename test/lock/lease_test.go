@@ -396,7 +396,7 @@ func TestWithMinHold_KeepsLateHostsOut(t *testing.T) {
 			time.Sleep(late)
 			lease, err := w.locker().TryAcquire(t.Context(), "job", redlock.WithMinHold(time.Second))
 			if err != nil {
-				require.ErrorIs(t, err, redlock.ErrHeld)
+				require.ErrorIs(t, err, redlock.ErrHeld, "%v late", late)
 				continue
 			}
 			ran++

@@ -127,7 +127,7 @@ const shutdownHop = 10 * time.Millisecond
 // Whenever the holder releases, and whichever acquire is under way, no key is left behind.
 func TestShutdown_LeavesNoKeyAtAnyMoment(t *testing.T) {
 	for at := time.Duration(0); at < 20*shutdownHop; at += shutdownHop / 4 {
-		inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		inCase(t, at.String(), setup{delay: shutdownHop}, func(t *testing.T, w *world) {
 			next, old := w.locker(), w.connected()
 			for _, name := range []string{"x", "x", "x", "y"} { // the callers of x hand over
 				w.callers.Go(func() {
@@ -506,7 +506,7 @@ func TestShutdown_LetsAJobPastItsMaxHoldRecordItsEnd(t *testing.T) {
 
 func TestShutdown_NamesAHolderPastItsMaxHoldUntilItsLeaseExpires(t *testing.T) {
 	for patience, named := range map[time.Duration]bool{3 * time.Second: true, 10 * time.Second: false} {
-		inWorld(t, setup{delay: shutdownHop}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("patience %v", patience), setup{delay: shutdownHop}, func(t *testing.T, w *world) {
 			clock := &locktest.SuspendedClock{Start: time.Now()}
 			old := w.connected(redlock.WithClock(clock))
 			lease := acquire(t, old, "x", redlock.WithMaxHold(time.Second))
@@ -535,7 +535,7 @@ func (s hookedSchedule) Next(after time.Time) time.Time {
 
 func TestShutdown_ReturnsWhileACallHangsInTheUsersFunction(t *testing.T) {
 	for _, where := range []string{"AcquireStart", "AcquireDone", "Released", "Schedule", "Backoff"} {
-		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		inCase(t, where, setup{nodes: 1}, func(t *testing.T, w *world) {
 			hung := make(chan struct{})
 			hangIn := func(name string) {
 				if name == where {

@@ -141,7 +141,7 @@ func TestInit_RefusesAClusterMemberAsAMaster_OnRedis(t *testing.T) {
 	l := startServers(t, 1, "--cluster-enabled", "yes").locker(t)
 	requireConfig(t, l.Init(t.Context()), "Redis Cluster")
 	_, err := l.TryAcquire(t.Context(), "x")
-	require.Error(t, err)
+	require.ErrorIs(t, err, redlock.ErrTopology)
 	require.NotErrorIs(t, err, redlock.ErrHeld, fmt.Sprint(errors.Unwrap(err)))
 }
 
@@ -203,6 +203,7 @@ func TestTryAcquire_QuotesAServerThatHangsUp_OnRedis(t *testing.T) {
 	full := startServers(t, 3, "--maxclients", "1") // which is the test's own
 	require.NoError(t, full[0].admin.Ping(t.Context()).Err())
 	err := tryOnce(t.Context(), t, redlock.Master(&redis.Options{Addr: full[0].Addr()}))
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorContains(t, err, "max number of clients reached (raise maxclients")
 	require.NotErrorIs(t, err, redlock.ErrConfig, "waiting may mend it")
 
@@ -401,7 +402,7 @@ func TestErrors_HideTheSecretsOfAURL_OnRedis(t *testing.T) {
 	l, err := redlock.New(nodes, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	require.NoError(t, err)
 	_, err = l.TryAcquire(t.Context(), "x")
-	require.Error(t, err)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.NotContains(t, err.Error(), secret)
 	for _, r := range l.Check(t.Context()) {
 		require.False(t, r.OK)

@@ -130,7 +130,7 @@ func TestFromEnv_LetsWithKeyPrefixOverrideARefusedVariable(t *testing.T) {
 	requireConfig(t, errOf(redlock.FromEnv(redlock.WithLabel("shop"), nil)), "a comment", `WithKeyPrefix("a: # why")`)
 	for _, prefix := range []string{"a: # why", "lock:", ""} {
 		l, err := redlock.FromEnv(redlock.WithKeyPrefix(prefix))
-		require.NoError(t, err)
+		require.NoError(t, err, "prefix %q", prefix)
 		require.NoError(t, l.Close())
 	}
 }
@@ -158,10 +158,10 @@ func TestFromEnv_NamesWhatAFileAddedToAPassword_OnRedis(t *testing.T) {
 		"S3CRET\n": "a line break", "S3CRET\r": "a line break", `"S3CRET"`: "quotes", "'S3CRET'": "quotes", "S3CRET\t": "leading or trailing white space", "\ufeffS3CRET": "a byte order mark",
 	} {
 		err := inspect("REDLOCK_PASSWORD", password, "S3CRET", "")
-		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorIs(t, err, redlock.ErrConfig, "password %q", password)
 		require.ErrorContains(t, err, "the password has "+has)
 		require.NotContains(t, err.Error(), "S3CRET")
-		require.NoError(t, inspect("REDLOCK_PASSWORD", password, password, ""))
+		require.NoError(t, inspect("REDLOCK_PASSWORD", password, password, ""), "password %q", password)
 	}
 
 	require.ErrorContains(t, inspect("REDLOCK_PASSWORD_FILE", file, "S3CRET", "'S3CRET'\n"), "the password has quotes")

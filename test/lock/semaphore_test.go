@@ -25,7 +25,7 @@ import (
 // no moment more than n of them hold a permit, and all have their turn.
 func TestSemaphore_AdmitsExactlyN(t *testing.T) {
 	for _, n := range []int{1, 3, 20} {
-		inWorld(t, setup{nodes: 5}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d permits", n), setup{nodes: 5}, func(t *testing.T, w *world) {
 			var inside, most atomic.Int32
 			for range 3 {
 				s := redlock.NewSemaphore(w.locker(), "pool", n)
@@ -81,39 +81,42 @@ func TestSemaphore_OfCountersWouldAdmitTooMany(t *testing.T) {
 
 func TestSemaphore_FailsWithErrHeldWhileFull(t *testing.T) {
 	for _, permits := range []int{1, 2, 100} {
-		atEachDistance(t, func(t *testing.T, w *world) {
-			all := w.processes(2)
-			held := w.fill(all[0], permits)
-			for i := range permits {
-				require.True(t, slices.ContainsFunc(held, func(l *redlock.Lease) bool { return slices.Equal(l.Names(), []string{fmt.Sprint("s#", i)}) }))
-			}
+		t.Run(fmt.Sprintf("%d permits", permits), func(t *testing.T) {
+			atEachDistance(t, func(t *testing.T, w *world) {
+				all := w.processes(2)
+				held := w.fill(all[0], permits)
+				for i := range permits {
+					names := []string{fmt.Sprint("s#", i)}
+					require.True(t, slices.ContainsFunc(held, func(l *redlock.Lease) bool { return slices.Equal(l.Names(), names) }), names)
+				}
 
-			for _, l := range all {
+				for _, l := range all {
+					w.settle()
+					s, began := redlock.NewSemaphore(l, "s", permits), time.Now()
+					_, err := s.TryAcquire(w.ctx)
+					w.within(1, time.Since(began), "a refusal")
+					require.ErrorIs(t, err, redlock.ErrHeld)
+					q := requireAs[*redlock.QuorumError](t, err)
+					require.Equal(t, "s", q.Name)
+					require.Greater(t, q.RetryAfter, 5*time.Second)
+
+					require.Equal(t, time.Second, took(func() { _, err = s.Acquire(w.ctx, redlock.WithWait(time.Second)) }))
+					require.ErrorIs(t, err, redlock.ErrHeld)
+					require.NotErrorIs(t, err, context.DeadlineExceeded, "the end of WithWait is no end of the context (P3)")
+					_, err = s.Acquire(expiring(t, time.Second))
+					require.ErrorIs(t, err, context.DeadlineExceeded)
+					require.ErrorIs(t, err, redlock.ErrHeld)
+				}
+
 				w.settle()
-				s, began := redlock.NewSemaphore(l, "s", permits), time.Now()
-				_, err := s.TryAcquire(w.ctx)
-				w.within(1, time.Since(began), "a refusal")
-				require.ErrorIs(t, err, redlock.ErrHeld)
-				q := requireAs[*redlock.QuorumError](t, err)
-				require.Equal(t, "s", q.Name)
-				require.Greater(t, q.RetryAfter, 5*time.Second)
+				w.release(held[0])
+				s := redlock.NewSemaphore(all[1], "s", permits)
+				require.NoError(t, errOf(s.TryAcquire(w.ctx)))
 
-				require.Equal(t, time.Second, took(func() { _, err = s.Acquire(w.ctx, redlock.WithWait(time.Second)) }))
-				require.ErrorIs(t, err, redlock.ErrHeld)
-				require.NotErrorIs(t, err, context.DeadlineExceeded, "the end of WithWait is no end of the context (P3)")
-				_, err = s.Acquire(expiring(t, time.Second))
-				require.ErrorIs(t, err, context.DeadlineExceeded)
-				require.ErrorIs(t, err, redlock.ErrHeld)
-			}
-
-			w.settle()
-			w.release(held[0])
-			s := redlock.NewSemaphore(all[1], "s", permits)
-			require.NoError(t, errOf(s.TryAcquire(w.ctx)))
-
-			w.mems.Kill()
-			time.Sleep(time.Minute)
-			require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrNoQuorum)
+				w.mems.Kill()
+				time.Sleep(time.Minute)
+				require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrNoQuorum)
+			})
 		})
 	}
 }
@@ -315,7 +318,7 @@ func TestSemaphore_NeverPausesInTryAcquire(t *testing.T) {
 		})
 
 		began := time.Now()
-		require.Error(t, errOf(redlock.NewSemaphore(p, "s", 2).TryAcquire(w.ctx, pauseOf(time.Minute))))
+		require.ErrorIs(t, errOf(redlock.NewSemaphore(p, "s", 2).TryAcquire(w.ctx, pauseOf(time.Minute))), redlock.ErrHeld)
 		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }
@@ -357,12 +360,12 @@ func TestSemaphore_FailsWithErrClosedAfterClose(t *testing.T) {
 func TestSemaphore_RefusesBadArguments(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.locker()
-		for _, s := range []*redlock.Semaphore{
+		for i, s := range []*redlock.Semaphore{
 			redlock.NewSemaphore(l, "pool", 0), redlock.NewSemaphore(l, "pool", 129), redlock.NewSemaphore(l, "", 1),
 			redlock.NewSemaphore(l, strings.Repeat("x", 4095), 1), redlock.NewSemaphore(l, "a\nb", 1),
 		} {
-			require.ErrorIs(t, errOf(s.Acquire(t.Context())), redlock.ErrConfig)
-			require.ErrorIs(t, s.Do(t.Context(), nil), redlock.ErrConfig)
+			require.ErrorIs(t, errOf(s.Acquire(t.Context())), redlock.ErrConfig, "semaphore %d", i)
+			require.ErrorIs(t, s.Do(t.Context(), nil), redlock.ErrConfig, "semaphore %d", i)
 		}
 		require.ErrorIs(t, errOf(redlock.NewSemaphore(l, "pool", 1).Acquire(t.Context(), nil)), redlock.ErrConfig)
 	})
@@ -485,22 +488,24 @@ func TestSemaphore_LooksPastAPausedPermit(t *testing.T) {
 func TestSemaphore_IsWokenInACluster(t *testing.T) {
 	const permits = 20
 	for _, votes := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeCluster(4, 4)
-			a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
-			require.NoError(t, a.Init(t.Context()))
+		t.Run(fmt.Sprintf("%d votes", votes), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeCluster(4, 4)
+				a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
+				require.NoError(t, a.Init(t.Context()))
 
-			w := callersOnly(t)
-			for i, lease := range w.fill(a, permits) {
-				require.ErrorIs(t, w.use(w.ctx, i, b, permitOf(permits), 0, redlock.WithWait(0)), redlock.ErrHeld)
-				w.start(i, b, permitOf(permits), 3*time.Second)
-				time.Sleep(100 * time.Millisecond)
-				require.Len(t, w.granted(), i)
-				w.release(lease)
-				time.Sleep(10 * time.Millisecond)
-				require.Len(t, w.granted(), i+1, "it was not woken")
-			}
-			w.callers.Wait()
+				w := callersOnly(t)
+				for i, lease := range w.fill(a, permits) {
+					require.ErrorIs(t, w.use(w.ctx, i, b, permitOf(permits), 0, redlock.WithWait(0)), redlock.ErrHeld)
+					w.start(i, b, permitOf(permits), 3*time.Second)
+					time.Sleep(100 * time.Millisecond)
+					require.Len(t, w.granted(), i)
+					w.release(lease)
+					time.Sleep(10 * time.Millisecond)
+					require.Len(t, w.granted(), i+1, "it was not woken")
+				}
+				w.callers.Wait()
+			})
 		})
 	}
 }
@@ -621,7 +626,7 @@ func TestSemaphore_RefusesBehindLongLeasesInTwoRounds(t *testing.T) {
 		s := redlock.NewSemaphore(w.process(), "s", 100)
 		for _, roundTrips := range []float64{2, 1} { // the second call knows that the holders are no dead tickets
 			began := time.Now()
-			require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrHeld)
+			require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrHeld, "the call of %v round trips", roundTrips)
 			w.within(roundTrips, time.Since(began), "a refusal")
 		}
 	})

@@ -332,28 +332,31 @@ func ticketsOf(t *testing.T, group *redlock.Locker, strip bool) (tickets []strin
 
 func TestShard_RedeemsInTheGroupThatIssued(t *testing.T) {
 	for _, older := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			groups := groupsOver(t, mems)
-			s := redlock.Shard(groups...)
-			require.NoError(t, s.Init(t.Context()))
-			tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
+		t.Run(fmt.Sprintf("older=%t", older), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				groups := groupsOver(t, mems)
+				s := redlock.Shard(groups...)
+				require.NoError(t, s.Init(t.Context()))
+				tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
 
-			mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
-			for _, ticket := range tickets {
-				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrNoQuorum, "the other groups cannot tell that it is over")
-			}
+				mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
+				for _, ticket := range tickets {
+					require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrNoQuorum,
+						"the other groups cannot tell that it is over")
+				}
 
-			mems[1].RefuseAll(nil)
-			mems[0].Kill()
-			time.Sleep(time.Second)
-			for _, ticket := range tickets {
-				lease, err := s.Redeem(t.Context(), ticket)
-				require.NoError(t, err)
-				require.NoError(t, lease.Release(t.Context()))
-				require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrTicket)
-			}
-			require.Subset(t, keys, mems[2].Keys(), "nothing is left in a group that was tried in vain")
+				mems[1].RefuseAll(nil)
+				mems[0].Kill()
+				time.Sleep(time.Second)
+				for _, ticket := range tickets {
+					lease, err := s.Redeem(t.Context(), ticket)
+					require.NoError(t, err)
+					require.NoError(t, lease.Release(t.Context()))
+					require.ErrorIs(t, errOf(s.Redeem(t.Context(), ticket)), redlock.ErrTicket)
+				}
+				require.Subset(t, keys, mems[2].Keys(), "nothing is left in a group that was tried in vain")
+			})
 		})
 	}
 }

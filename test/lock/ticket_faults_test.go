@@ -61,8 +61,8 @@ func TestTicket_FailsWithoutAQuorumAndKeepsTheLease(t *testing.T) {
 
 // No ticket was issued, and its process is gone before it could undo the offer: its answers were lost, or Close came.
 func TestTicket_BlocksNobodyAfterItFailed(t *testing.T) {
-	for _, closes := range []bool{false, true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+	for name, closes := range map[string]bool{"the answers are lost": false, "Close comes": true} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			var offered [3]atomic.Bool
 			l := w.through(func(b batch) error {
 				if offered[b.node].Load() && !closes {
@@ -90,8 +90,11 @@ func TestTicket_BlocksNobodyAfterItFailed(t *testing.T) {
 				time.AfterFunc(time.Millisecond, func() { _ = l.Close() })
 			}
 
-			require.Error(t, errOf(lease.Ticket(t.Context(), 6*time.Hour)))
-			if !closes {
+			_, err := lease.Ticket(t.Context(), 6*time.Hour)
+			if closes {
+				requireLost(t, err, redlock.LostClosed)
+			} else {
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
 				require.NoError(t, l.Close())
 			}
 
@@ -431,7 +434,7 @@ func TestRedeem_FailsAtOnceWhenOnlyAMinorityHasTheTicket(t *testing.T) {
 // The redeemer's lease has no key on one node, so its release deletes no crash marker there.
 func TestRedeem_LeavesNoCrashPauseOnANodeItMissed(t *testing.T) {
 	for name, rival := range map[string]bool{"the take is not sent": false, "a rival has taken the node": true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			pause := redlock.WithCrashPause(time.Hour)
 			ticket := w.longTicket(pause)
 			giver, _, _ := w.mems[2].Get("lock:x")

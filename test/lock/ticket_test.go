@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -169,7 +170,8 @@ func TestTicket_RefusesBadInputWithAdvice(t *testing.T) {
 		refused(err, `key prefix "lock:"`)
 		_, err = redlock.Shard(other).Redeem(t.Context(), ticket)
 		refused(err, `key prefix "lock:"`)
-		require.Error(t, errOf(locktest.OverMem(t, locktest.MemNodes(3)).Redeem(t.Context(), ticket)), "of other nodes")
+		_, err = locktest.OverMem(t, locktest.MemNodes(3)).Redeem(t.Context(), ticket)
+		requireError(t, err, redlock.ErrTicket, "issued on other nodes")
 
 		lease, err := redlock.Shard(taker).Redeem(t.Context(), ticket) // which all of that left as it was
 		require.NoError(t, err)
@@ -319,23 +321,23 @@ func TestTicket_CarriesTheMinHoldAndTheRun(t *testing.T) {
 		for _, outcome := range []redlock.Outcome{redlock.RunWithdrawn, redlock.RunSucceeded} {
 			ticket := w.longTicket(once, redlock.WithMinHold(8*time.Second))
 			_, err := l.TryAcquire(t.Context(), "x", once)
-			require.Equal(t, redlock.RunHandedOn, requireDone(t, err).Outcome)
+			require.Equal(t, redlock.RunHandedOn, requireDone(t, err).Outcome, "outcome %v", outcome)
 			lease := redeem(t, l, ticket)
 			end := map[redlock.Outcome]func(context.Context) error{redlock.RunWithdrawn: lease.Unmark, redlock.RunSucceeded: lease.MarkDone}[outcome]
 			require.NoError(t, errors.Join(end(t.Context()), lease.Release(t.Context())))
 			time.Sleep(7 * time.Second)
-			require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
+			require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld, "outcome %v", outcome)
 			job, err := l.Job(t.Context(), "x")
-			require.NoError(t, err)
+			require.NoError(t, err, "outcome %v", outcome)
 			require.Equal(t, outcome, job.Runs[0].Outcome)
-			require.Equal(t, outcome == redlock.RunSucceeded, job.PeriodLeft > 0)
+			require.Equal(t, outcome == redlock.RunSucceeded, job.PeriodLeft > 0, "outcome %v", outcome)
 		}
 	})
 }
 
 func TestTicket_LosesItsRunOnExpiryOrCrash(t *testing.T) {
 	for _, redeemed := range []bool{false, true} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("redeemed=%t", redeemed), setup{}, func(t *testing.T, w *world) {
 			tick := time.Now()
 			ticket := w.longTicket(redlock.WithTick(tick))
 			if redeemed {

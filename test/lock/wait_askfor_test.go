@@ -148,7 +148,7 @@ func TestAskFor_GivesTheLockToTheProcessThatAsked(t *testing.T) {
 func TestAskFor_CostsTheHoldersProcessNoPause(t *testing.T) {
 	for _, k := range []kind{plainKind, readerKind} {
 		for _, withAsking := range []bool{true, false} {
-			inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			inCase(t, fmt.Sprintf("%s, WithAsking=%t", k.name, withAsking), setup{roundTrip: region}, func(t *testing.T, w *world) {
 				l := w.process()
 				lease, err := l.Acquire(w.ctx, hot)
 				require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestAskFor_KeepsItsPauseBesideAMultiLockThatAsks(t *testing.T) {
 // AskFor counts for one grant, whether it comes before the call or during it.
 func TestAskFor_LetsAMultiLockGoFirstOnce(t *testing.T) {
 	for _, asksFirst := range []bool{true, false} {
-		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("asks first=%t", asksFirst), setup{roundTrip: region}, func(t *testing.T, w *world) {
 			asker, other := w.process(), w.process()
 			for _, asks := range []bool{true, false} {
 				lease := w.hold(hot)
@@ -212,7 +212,7 @@ func TestAskFor_LetsAMultiLockGoFirstOnce(t *testing.T) {
 // The asker goes before the waiters of the holder's process, and with WithFair before those of all processes.
 func TestWithAsking_GoesBeforeOtherWaiters(t *testing.T) {
 	for others, opts := range map[int][]redlock.LockOption{1: {redlock.WithAsking()}, 2: {redlock.WithAsking(), redlock.WithFair()}} {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d others", others), setup{}, func(t *testing.T, w *world) {
 			all, order := []*redlock.Locker{w.connected(), w.locker()}, make(chan string, 3)
 			held := acquire(t, all[0], "x")
 

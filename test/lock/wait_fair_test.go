@@ -45,7 +45,7 @@ func (w *world) joinFair(who int, l *redlock.Locker) {
 
 func TestWithFair_GrantsInOrder(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
-		inWorld(t, setup{nodes: nodes, delay: time.Millisecond}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("%d nodes", nodes), setup{nodes: nodes, delay: time.Millisecond}, func(t *testing.T, w *world) {
 			all := w.processes(4)
 			held := acquire(t, all[0], "x", redlock.WithFair())
 			const callers = 24

@@ -141,7 +141,7 @@ func TestWithHolderWait_AJobStopsAtItsNextTick(t *testing.T) {
 		redlock.ErrNoQuorum: memNodes.Kill,
 		redlock.ErrHeld:     func(m memNodes) { m.Put("lock:job", "other", time.Hour) },
 	} {
-		inWorld(t, oneNode, func(t *testing.T, w *world) {
+		inCase(t, want.Error(), oneNode, func(t *testing.T, w *world) {
 			l, tick := w.process(), time.Now().Truncate(time.Minute).Add(time.Minute)
 			time.Sleep(time.Until(tick))
 			block(w.mems)
@@ -311,7 +311,7 @@ func TestWithHolderWait_DoesNotWarnOfOurOwnZeros(t *testing.T) {
 		}))
 
 		killed.lasting(w, time.Hour) // only a try after an unanswered one has the zero
-		require.Error(t, redsync.Over(l).NewMutex("x", redsync.WithTries(5)).LockContext(w.ctx))
+		require.ErrorIs(t, redsync.Over(l).NewMutex("x", redsync.WithTries(5)).LockContext(w.ctx), redlock.ErrNoQuorum)
 
 		require.NoError(t, l.Close())
 		require.NotContains(t, log.String(), zeroAdvice)

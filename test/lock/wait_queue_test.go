@@ -262,7 +262,7 @@ func TestClose_LeavesTheQueueAtOnce(t *testing.T) {
 func TestAcquire_LeavesTheQueueWheneverItGivesUp(t *testing.T) {
 	const list = "redlock:q:lock:x"
 	for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
-		inWorld(t, setup{delay: 10 * time.Millisecond}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("fair=%t", opts != nil), setup{delay: 10 * time.Millisecond}, func(t *testing.T, w *world) {
 			lease, a := acquire(t, w.locker(), "x"), w.spy()
 			for i := range 3 { // what undoes it is faster, if it can be
 				a.fault(i, fault{slow: 20 * time.Millisecond, only: []backend.Op{backend.Register}})
@@ -385,7 +385,7 @@ func TestAcquire_IsNotHeldUpByAWaiterWithoutAQuorum(t *testing.T) {
 
 func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
 	for _, k := range []kind{fairKind, readerKind} {
-		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		inCase(t, k.name, setup{roundTrip: region}, func(t *testing.T, w *world) {
 			l := w.process()
 			for who := range 8 {
 				w.keepBusy(who, l, k, 100*time.Millisecond)

@@ -392,7 +392,7 @@ func TestWithQuorumWait_WarnsOnceOfATryThatMayHaveOutwaitedAMinHold(t *testing.T
 
 			for _, name := range []string{"x", "y"} {
 				killed.lasting(w, time.Second)
-				require.NoError(t, l.Do(w.ctx, name, nothing, c.opts...))
+				require.NoError(t, l.Do(w.ctx, name, nothing, c.opts...), name)
 			}
 			require.NoError(t, l.Close())
 			require.Equal(t, c.warnings, strings.Count(log.String(), "WithOncePer"), log.String())

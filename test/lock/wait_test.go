@@ -131,11 +131,15 @@ func TestWithWait_EndsInTimeWhateverTheNodesDo(t *testing.T) {
 			w.warm(a)
 			o.begin(w.mems)
 
+			want := redlock.ErrNoQuorum
+			if o.name == "slow" { // these nodes still answer within the node timeout
+				want = redlock.ErrHeld
+			}
 			for _, wait := range []time.Duration{100 * time.Millisecond, time.Second, 1300 * time.Millisecond} {
 				for range 10 {
 					var err error
 					d := took(func() { _, err = a.Acquire(t.Context(), "x", redlock.WithWait(wait)) })
-					require.Error(t, err)
+					require.ErrorIs(t, err, want, "wait %v", wait)
 					require.GreaterOrEqual(t, d, wait)
 					require.LessOrEqual(t, d, wait+250*time.Millisecond, "%v", err)
 				}
@@ -235,11 +239,11 @@ func TestWithWait_EndsOnTimeForEveryKind(t *testing.T) {
 			began := time.Now()
 			_, err := k.acquire(w.ctx, l, redlock.WithWait(wait))
 			require.Equal(t, wait, time.Since(began))
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, err, redlock.ErrHeld, "wait %v", wait)
 			q := requireAs[*redlock.QuorumError](t, err)
 			require.Greater(t, q.RetryAfter, 5*time.Second, "what is left of the holder's lease")
 			if k.name != permitKind.name { // which has many holders
-				require.Equal(t, "the holder", q.Holder)
+				require.Equal(t, "the holder", q.Holder, "wait %v", wait)
 				require.ErrorContains(t, err, "the holder")
 			}
 
@@ -248,8 +252,8 @@ func TestWithWait_EndsOnTimeForEveryKind(t *testing.T) {
 			_, err = k.acquire(ctx, l)
 			cancel()
 			require.Equal(t, wait, time.Since(began))
-			require.ErrorIs(t, err, context.DeadlineExceeded)
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, err, context.DeadlineExceeded, "wait %v", wait)
+			require.ErrorIs(t, err, redlock.ErrHeld, "wait %v", wait)
 		}
 	})
 }
@@ -258,13 +262,13 @@ func TestWithWait_EndsOnTimeForEveryKind(t *testing.T) {
 func TestWithWait_EndsDuringASplitVote(t *testing.T) {
 	const settleTime = 18 * region // a node timeout and eight round trips
 	for _, k := range kinds {
-		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		inCase(t, k.name, setup{roundTrip: region}, func(t *testing.T, w *world) {
 			l := w.process()
 			w.mems[:2].Put(locktest.DefaultPrefix+hot, strings.Repeat("z", 12), time.Minute) // every token comes before this one
 			w.mems[1].Kill()
 			for _, wait := range []time.Duration{region / 10, settleTime + 2*region} {
 				began := time.Now()
-				require.Error(t, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(wait)))
+				require.ErrorIs(t, w.use(w.ctx, 0, l, k, 0, redlock.WithWait(wait)), redlock.ErrHeld, "wait %v", wait)
 				w.within(5, time.Since(began)-max(wait, settleTime), fmt.Sprint(k.name, ", ", wait))
 			}
 		})
@@ -283,7 +287,7 @@ func TestWithWait_EndsDuringASemaphoresSplitVote(t *testing.T) {
 		})
 		w.mems[1].Kill()
 		began := time.Now()
-		require.Error(t, w.use(w.ctx, 0, l, permitKind, 0, redlock.WithWait(wait)))
+		require.ErrorIs(t, w.use(w.ctx, 0, l, permitKind, 0, redlock.WithWait(wait)), redlock.ErrHeld)
 		require.Less(t, time.Since(began), wait+region)
 	})
 }
@@ -292,7 +296,7 @@ func TestWithWait_EndsDuringASemaphoresSplitVote(t *testing.T) {
 func TestWithWait_LetsOneOfSeveralVeryShortWaitsWin(t *testing.T) {
 	for _, k := range []kind{plainKind, multiKind} {
 		for seed := range uint64(testmain.Share(t, 20)) {
-			inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			inCase(t, fmt.Sprintf("%s, seed %d", k.name, seed), setup{roundTrip: region}, func(t *testing.T, w *world) {
 				random := rand.New(rand.NewPCG(seed, 1))
 				var all []*redlock.Locker
 				for near := range 3 {
@@ -408,7 +412,7 @@ func TestWithBackoff_HoldsUpNoOtherCaller(t *testing.T) {
 func TestWithBackoff_PacesCallersThatCannotQueue(t *testing.T) {
 	const pause = 50 * time.Millisecond
 	for _, k := range []kind{plainKind, permitKind} {
-		inWorld(t, setup{roundTrip: time.Millisecond}, func(t *testing.T, w *world) {
+		inCase(t, k.name, setup{roundTrip: time.Millisecond}, func(t *testing.T, w *world) {
 			lease, p := w.hold(hot), w.process()
 			w.refuse(errRefused, backend.Register)
 			w.start(1, p, k, 0, pauseOf(pause), redlock.WithAsking())

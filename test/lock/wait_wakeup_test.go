@@ -122,29 +122,32 @@ func (g slowToSubscribe) ListenMaster(ctx context.Context, addr, channel string,
 // during its dial.
 func TestRelease_WakesThroughTheNewMasterOfASentinelGroup(t *testing.T) {
 	for _, dial := range []time.Duration{0, 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
-			g := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: slowToSubscribe{f, time.Now().Add(dial)}}
-			a := locktest.OverGroup(t, f)
-			b := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
-			require.NoError(t, a.Init(t.Context()))
+		t.Run(fmt.Sprintf("a dial takes %v", dial), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
+				addrs := []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
+				g := &sentinel.Group{Name: "g", Addrs: addrs, Wire: slowToSubscribe{f, time.Now().Add(dial)}}
+				a := locktest.OverGroup(t, f)
+				b := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)}, withTTLs(time.Second)...)
+				require.NoError(t, a.Init(t.Context()))
 
-			for _, mem := range f.Mems {
-				mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
-			}
-			waiting := waitFor(t.Context(), b, "other") // so the subscription is never idle
-			time.Sleep(time.Second)
-			f.Names(1, 2).Now()
-			time.Sleep(time.Minute)
+				for _, mem := range f.Mems {
+					mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
+				}
+				waiting := waitFor(t.Context(), b, "other") // so the subscription is never idle
+				time.Sleep(time.Second)
+				f.Names(1, 2).Now()
+				time.Sleep(time.Minute)
 
-			held := acquire(t, a, "x")
-			done := waitFor(t.Context(), b, "x")
-			time.Sleep(waiters.PollEvery / 2)
-			start := time.Now()
-			require.NoError(t, held.Release(t.Context()))
-			require.NoError(t, <-done)
-			require.Less(t, time.Since(start), 10*time.Millisecond, "after a dial of %v it waited for the poll", dial)
-			require.NoError(t, <-waiting)
+				held := acquire(t, a, "x")
+				done := waitFor(t.Context(), b, "x")
+				time.Sleep(waiters.PollEvery / 2)
+				start := time.Now()
+				require.NoError(t, held.Release(t.Context()))
+				require.NoError(t, <-done)
+				require.Less(t, time.Since(start), 10*time.Millisecond, "after a dial of %v it waited for the poll", dial)
+				require.NoError(t, <-waiting)
+			})
 		})
 	}
 }
@@ -177,7 +180,7 @@ func TestAcquire_SubscribesOnlyWhileItWaits(t *testing.T) {
 // The node that wakes the waiter may be the last to answer the release, when the releaser holds the lock again.
 func TestRelease_GivesTheWokenProcessItsTurn(t *testing.T) {
 	for slow := range 3 {
-		inWorld(t, setup{}, func(t *testing.T, w *world) {
+		inCase(t, fmt.Sprintf("node %d is slow", slow), setup{}, func(t *testing.T, w *world) {
 			w.mems[slow].Delay(5 * time.Millisecond)
 			ctx := expiring(t, 20*time.Second)
 			var turns [2]int

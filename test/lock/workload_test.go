@@ -46,13 +46,15 @@ func TestWorkload_KeepsEveryInvariant(t *testing.T) {
 // The Lockers have nodes of their own, so nothing keeps their callers apart.
 func TestWorkload_RejectsBadInput(t *testing.T) {
 	for kind, want := range map[string]string{"plain": "too many holders", "permit": "too many holders", "job": "ran twice"} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newWorkload(t, 0)
-			w.kinds, w.restarts = []string{kind}, false
-			for i := range w.lockers {
-				w.lockers[i].Store(locktest.OverMem(t, locktest.InitialisedNodes(t, 1)))
-			}
-			require.Contains(t, fmt.Sprint(w.play()), want)
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorkload(t, 0)
+				w.kinds, w.restarts = []string{kind}, false
+				for i := range w.lockers {
+					w.lockers[i].Store(locktest.OverMem(t, locktest.InitialisedNodes(t, 1)))
+				}
+				require.Contains(t, fmt.Sprint(w.play()), want)
+			})
 		})
 	}
 }
