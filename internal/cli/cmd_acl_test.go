@@ -65,18 +65,18 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 
 func TestACL_RefusesAnInvalidUserOrPrefix(t *testing.T) {
 	for _, c := range []struct{ flags, says string }{
-		{"--user=", "--user"},
-		{"--user=a b", "--user"},
-		{"--user=a\n", "--user"},
-		{"--user=\xff", "UTF-8"},
+		{"--user=", `--user "" is no name for a Redis user`},
+		{"--user=a b", `--user "a b" is no name for a Redis user`},
+		{"--user=a\n", `--user "a\n" is no name for a Redis user`},
+		{"--user=\xff", `"--user=\xff" is not valid UTF-8`},
 		{"--prefix=a\t", "--prefix must be"},
 		{"--prefix=" + strings.Repeat("x", 129), "--prefix must be"},
 		{"--prefix=redlock:", "choose another prefix"},
 	} {
 		r := call(t, nil, strings.Split("acl,"+c.flags, ",")...)
 		require.Equal(t, exitUsage, r.code, c.flags)
-		require.Contains(t, r.err, c.says)
-		require.Empty(t, r.out)
+		require.Contains(t, r.err, c.says, c.flags)
+		require.Empty(t, r.out, c.flags)
 	}
 }
 

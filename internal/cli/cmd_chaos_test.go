@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -128,60 +129,75 @@ func TestChaos_ListsFaultsThatFailedOrWereNotInjected(t *testing.T) {
 }
 
 func TestChaos_RefusesBadFlags(t *testing.T) {
-	for _, args := range [][]string{
-		{"chaos", "--self-hosted=-1"},
-		{"chaos", "--self-hosted", "16"},
-		{"chaos", "--for", "1s"},
-		{"chaos", "--for", "60"},
-		{"chaos", "--clients", "0"},
-		{"chaos", "--profile", "hope"},
-		{"chaos", "--seed", "-1"},
-		{"--nodes", "a:1,b:1", "chaos", "--allow-node-faults", "true"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--self-hosted", "3"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--profile", "beyond"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--profile", "beyond-clock", "--allow-node-faults", "true"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--allow-node-faults", "true", "--node-faults", "burn"},
-		{"chaos", "--allow-node-faults", "true"},
-		{"chaos", "--as", "hope"},
-		{"chaos", "--faults", "hope"},
-		{"chaos", "--faults", "master_added"},
-		{"chaos", "--as", "cluster", "--faults", "master_removed"},
-		{"chaos", "--faults", "backup", "--profile", "beyond"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--faults", "backup"},
-		{"chaos", "--upgrade-to", "sh"},
-		{"chaos", "--as", "cluster", "--upgrade-to", "/no/such/server"},
-		{"chaos", "--as", "cluster", "--upgrade-to", "sh", "--faults", "backup"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--as", "cluster"},
-		{"chaos", "--as", "sentinel", "--profile", "beyond-clock"},
-		{"chaos", "--scenario", "hope"},
-		{"chaos", "--scenario", "failover"},
-		{"chaos", "--scenario", "bugs,failover"},
-		{"chaos", "--scenario", "bugs", "--profile", "beyond"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "bugs", "--allow-node-faults", "true"},
-		{"chaos", "--scenario", "pause", "--profile", "beyond"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "restart"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "delete-key", "--allow-node-faults", "true"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "pause", "--allow-node-faults", "true"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "restart,eviction", "--allow-node-faults", "true"},
-		{"--nodes", "a:1,b:1,c:1", "chaos", "--cache-mode", "--faults", "evict_volatile"},
-		{"chaos", "--faults", "evict_allkeys"},
-		{"chaos", "--cache-mode", "--best-effort"},
-		{"chaos", "--cache-mode", "--profile", "beyond"},
-		{"chaos", "--cache-mode", "--profile", "beyond-forget"},
-		{"chaos", "--cache-mode", "--profile", "beyond-delete"},
-		{"chaos", "--ttl", "50ms"},
-		{"chaos", "--max-ttl", "2h"},
-		{"chaos", "--"},
-		{"chaos", "./worker"},
-		{"chaos", "--", "/no/such/program"},
-		{"chaos", "--as", "cluster", "--scenario", "cut-off", "--", "true"},
-		{"chaos", "--as", "cluster", "--faults", "delay", "--", "true"},
-		{"chaos", "--judge", "log", "--", "true"},
-		{"chaos", "--judge", "log", "--for", "5s"},
+	// TWO and THREE stand for lists of sockets on which nothing listens, so a row that is accepted by mistake harms no server.
+	socket := "unix://" + t.TempDir() + "/"
+	two := socket + "a," + socket + "b"
+	lists := map[string]string{"TWO": two, "THREE": two + "," + socket + "c"}
+	const unusedNodeFaults = "only random faults and the scenario restart, on plain servers, use --allow-node-faults"
+
+	for _, c := range []struct{ line, says string }{
+		{"chaos --self-hosted=-1", "--self-hosted -1 must be from 1 to 15"},
+		{"chaos --self-hosted 16", "--self-hosted 16 must be from 1 to 15"},
+		{"chaos --for 1s", "--for 1s must be from 2s to 24h"},
+		{"chaos --for 60", `--for: "60" is not a duration`},
+		{"chaos --clients 0", "--clients 0 must be from 1 to 64"},
+		{"chaos --profile hope", "--profile must be one of"},
+		{"chaos --seed=-1", `--seed: expected a valid 64 bit uint but got "-1"`},
+		{"--nodes TWO chaos --allow-node-faults true", "harms only a minority of your nodes, so it needs three"},
+		{"--nodes THREE chaos --self-hosted 3", "--self-hosted and --nodes cannot be used together"},
+		{"--nodes THREE chaos --profile beyond", "--profile beyond damages a majority of the nodes"},
+		{"--nodes THREE chaos --profile beyond-clock --allow-node-faults true", "--profile beyond-clock damages a majority"},
+		{"--nodes THREE chaos --allow-node-faults true --node-faults burn", `--node-faults must be one of "kill","stop"`},
+		{"chaos --allow-node-faults true", "--allow-node-faults needs --nodes"},
+		{"chaos --as hope", "--as must be one of"},
+		{"chaos --faults hope", `"hope" is not a fault of this run`},
+		{"chaos --faults master_added", `"master_added" is not a fault of this run`},
+		{"chaos --as cluster --faults master_removed", "master_removed removes the master of master_added; choose both"},
+		{"chaos --faults backup --profile beyond", "profile beyond has a fixed set of faults"},
+		{"--nodes THREE chaos --faults backup", `"backup" is not a fault of this run`},
+		{"chaos --upgrade-to sh", "a server to upgrade to needs the fault rolling_upgrade"},
+		{"chaos --as cluster --upgrade-to /no/such/server", "--upgrade-to must name a server binary"},
+		{"chaos --as cluster --upgrade-to sh --faults backup", "a server to upgrade to needs the fault rolling_upgrade"},
+		{"--nodes THREE chaos --as cluster", "--as cluster is a topology for chaos to start"},
+		{"chaos --as sentinel --profile beyond-clock", "--profile beyond-clock needs --as masters"},
+		{"chaos --scenario hope", `"hope" is not a scenario`},
+		{"chaos --scenario failover", "the scenario failover needs self-hosted servers with --as"},
+		{"chaos --scenario bugs,failover", "the scenario failover needs self-hosted servers with --as"},
+		{"chaos --scenario bugs --profile beyond", "--profile beyond expects two holders"},
+		{"--nodes THREE chaos --scenario bugs --allow-node-faults true", unusedNodeFaults},
+		{"chaos --scenario pause --profile beyond", "--profile beyond expects two holders"},
+		{"--nodes THREE chaos --scenario restart", "the scenario restart needs plain servers"},
+		{"--nodes THREE chaos --scenario delete-key --allow-node-faults true", unusedNodeFaults},
+		{"--nodes THREE chaos --scenario pause --allow-node-faults true", unusedNodeFaults},
+		{"--nodes THREE chaos --scenario restart,eviction --allow-node-faults true", "the scenario eviction needs self-hosted servers"},
+		{"--nodes THREE chaos --cache-mode --faults evict_volatile", `"evict_volatile" is not a fault of this run`},
+		{"chaos --faults evict_allkeys", `"evict_allkeys" is not a fault of this run`},
+		{"chaos --cache-mode --best-effort", "--cache-mode cannot be combined with --best-effort"},
+		{"chaos --cache-mode --profile beyond", "--profile beyond needs best effort, which cache mode refuses"},
+		{"chaos --cache-mode --profile beyond-forget", "--profile beyond-forget needs best effort, which cache mode refuses"},
+		{"chaos --cache-mode --profile beyond-delete", "but cache mode restores a deleted key"},
+		{"chaos --ttl 50ms", "a TTL and a max TTL from 100ms to 1h, not 50ms and 10s"},
+		{"chaos --max-ttl 2h", "a TTL and a max TTL from 100ms to 1h, not 10s and 2h0m0s"},
+		{"chaos --", "give the program to test after --"},
+		{"chaos ./worker", "unexpected argument ./worker; the program to test goes after --"},
+		{"chaos -- /no/such/program", `the program cannot be run: exec: "/no/such/program"`},
+		{"chaos --as cluster --scenario cut-off -- true", "the scenario cut-off needs plain servers or --as endpoint"},
+		{"chaos --as cluster --faults delay -- true", `"delay" is not a fault of this run`},
+		{"chaos --judge log -- true", "--judge reads a finished log, so it takes no program"},
+		{"chaos --judge log --for 5s", "--judge reads a finished log, so it cannot be used with --for"},
 	} {
-		r := call(t, nil, args...)
-		require.Equal(t, 64, r.code, "%q: %s", args, r.err)
+		t.Run(c.line, func(t *testing.T) {
+			var args []string
+			for _, word := range strings.Fields(c.line) {
+				args = append(args, cmp.Or(lists[word], word))
+			}
+
+			requireUsageError(t, call(t, nil, args...), c.says)
+		})
 	}
 
-	require.Equal(t, 1, call(t, nil, "chaos", "--html", "/no/such/folder/x.html").code, "told before the attack")
+	t.Run("an unwritable report is refused before the run", func(t *testing.T) {
+		r := call(t, nil, "chaos", "--html", "/no/such/folder/x.html")
+		require.Equal(t, said{code: exitFailed, err: "redlock: open /no/such/folder/x.html.part: no such file or directory\n"}, r)
+	})
 }

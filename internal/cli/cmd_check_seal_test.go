@@ -32,7 +32,7 @@ func TestCheckSeal(t *testing.T) {
 	require.Positive(t, *out.Nodes[1].QuarantineMS)
 	require.Contains(t, out.Nodes[2].Error, "refused")
 
-	require.Equal(t, exitUsage, call(t, f.env, "check", "--wait", "1s").code)
+	requireUsageError(t, call(t, f.env, "check", "--wait", "1s"), "--wait needs --seal")
 	require.Contains(t, call(t, append(f.env, "REDLOCK_WAIT=1h"), "check").out, "ROUND TRIP", "the variable may be there for run")
 }
 
@@ -108,7 +108,7 @@ func TestCheckSeal_NeedsTheSettingsIfNoNodeHasASeal(t *testing.T) {
 		require.Contains(t, f.seal(t, 0), c.is, c)
 	}
 
-	require.Equal(t, exitUsage, call(t, f.env, "check", "--no-defaults").code)
+	requireUsageError(t, call(t, f.env, "check", "--no-defaults"), "--no-defaults needs --seal")
 }
 
 func TestSealingIsAdvisedOnlyIfItWorks(t *testing.T) {

@@ -75,7 +75,7 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 	r = call(t, f.env, "check", "--scan-for", "1ns")
 	require.Zero(t, r.code, r.out)
 	require.Contains(t, r.unwrapped(), "not checked: the seals of other prefixes: the scan of its keys was stopped")
-	require.Equal(t, exitUsage, call(t, f.env, "check", "--scan-for=-1s").code)
+	requireUsageError(t, call(t, f.env, "check", "--scan-for=-1s"), "--scan-for must be above 0s, or 0s for no limit")
 }
 
 func TestCheckReportsADeadNodeOnce(t *testing.T) {

@@ -48,8 +48,8 @@ func TestCompletionCandidates(t *testing.T) {
 		require.Equal(t, want, strings.Join(got, " "), line)
 	}
 
-	require.Equal(t, exitUsage, call(t, nil, "__complete").code)
-	require.Equal(t, exitUsage, call(t, nil, "completion", "csh").code)
+	requireUsageError(t, call(t, nil, "__complete"), "requires at least 1 arg(s)")
+	requireUsageError(t, call(t, nil, "completion", "csh"), `must be one of "bash","zsh","fish" but got "csh"`)
 }
 
 // Each shell runs in a terminal of tmux, loads its script as the help says, and gets a Tab.

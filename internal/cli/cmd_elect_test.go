@@ -140,14 +140,23 @@ func TestElectAWaitEndsWithASignal(t *testing.T) {
 func TestElect_RefusesBadInputBeforeItCampaigns(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	for _, args := range [][]string{
-		{"elect", "boss"}, {"elect", "boss", "--"}, {"elect", "--max-term", "-1s", "boss", "--", "true"},
-		{"elect", "--grace", "9s", "boss", "--", "true"}, {"elect", "--exit-lost", "256", "boss", "--", "true"},
+	env := []string{"REDLOCK_NODES=unix://" + t.TempDir() + "/a"} // nothing listens there
+
+	for _, c := range []struct{ line, says string }{
+		{"elect boss", "no command; put it after --"},
+		{"elect boss --", "no command; put it after --"},
+		{"elect --max-term -1s boss -- true", `--max-term: "-1s" is negative`},
+		{"elect --grace 9s boss -- true", "--grace 9s must be from 30ms to half of --ttl, 5s"},
+		{"elect --exit-lost 256 boss -- true", "--exit-lost 256 must be from 0 to 255"},
 	} {
-		require.Equal(t, exitUsage, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, args...).code, args)
+		t.Run(c.line, func(t *testing.T) {
+			requireUsageError(t, call(t, env, strings.Fields(c.line)...), c.says)
+		})
 	}
-	require.Equal(t, exitUsage, call(t, nil, "elect", "boss", "--", "true").code, "no nodes")
-	require.Equal(t, exitConfig, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "elect", "", "--", "true").code, "a bad name")
+
+	requireUsageError(t, call(t, nil, "elect", "boss", "--", "true"), "no nodes; set --nodes or REDLOCK_NODES")
+	require.Equal(t, said{code: exitConfig, err: "redlock: name \"\": must not be empty\n"}, call(t, env, "elect", "", "--", "true"))
+
 	f := longFleet(t)
 	require.Equal(t, 127, run(t, f.env, "elect", "boss", "--", "/no/such/command").code)
 	f.free(t)

@@ -19,10 +19,17 @@ func TestFlocksFlagsAndPermits(t *testing.T) {
 	require.Equal(t, exitHeld, run(t, f.env, "run", "-n", "job#0", "--", "true").code)
 	require.Equal(t, said{code: exitHeld, err: "redlock: no permit of \"job\" is free (--permits 1); redlock ls shows the holders\n"},
 		run(t, f.env, "run", "-w", "0.1", "--permits", "1", "job", "--", "true"))
-	require.Equal(t, exitUsage, run(t, f.env, "run", "-n", "-w", "1m", "job", "--", "true").code)
-	for _, flag := range []string{"--shared", "--fair", "--permits=0", "--permits=129"} {
-		require.Equal(t, exitUsage, run(t, f.env, "run", "--permits", "2", flag, "job", "--", "true").code, flag)
+
+	requireUsageError(t, run(t, f.env, "run", "-n", "-w", "1m", "job", "--", "true"), "--wait, -n and -w cannot be used together")
+	for _, c := range []struct{ flag, says string }{
+		{"--shared", "--permits cannot be used with --shared"},
+		{"--fair", "--permits cannot be used with --shared, --fair"},
+		{"--permits=0", "--permits 0 must be from 1 to 128"},
+		{"--permits=129", "--permits 129 must be from 1 to 128"},
+	} {
+		requireUsageError(t, run(t, f.env, "run", "--permits", "2", c.flag, "job", "--", "true"), c.says)
 	}
+
 	require.Zero(t, run(t, f.env, "run", "--permits", strconv.Itoa(maxPermits), "job", "--", "true").code)
 	r := run(t, append(f.env, "REDLOCK_PERMITS=2"), "run", "-v", "job", "--", "sh", "-c", "echo $REDLOCK_NAME$REDLOCK_PERMITS")
 	require.Equal(t, "job#1\n", r.out, r.err)

@@ -348,7 +348,7 @@ func TestReset(t *testing.T) {
 	f := longFleet(t)
 	monthly := func() said { return f.job(t, "echo ran", "--once-per", "360h") }
 	require.Equal(t, said{out: "ran\n"}, monthly())
-	require.Equal(t, exitUsage, call(t, f.env, "reset", "job").code)
+	requireUsageError(t, call(t, f.env, "reset", "job"), "add --yes to confirm")
 	release := f.hold(t, "job")
 	r := call(t, f.env, "reset", "job", "--yes", "--wait", "0s")
 	require.Equal(t, exitHeld, r.code)

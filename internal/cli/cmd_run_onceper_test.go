@@ -58,7 +58,7 @@ func TestRunOncePer(t *testing.T) {
 		require.Equal(t, said{}, try(t, "--exit-held", "0"))
 		require.Equal(t, said{}, try(t, "--exit-done", "0"))
 		require.Equal(t, 3, try(t, "--exit-done", "3").code)
-		require.Equal(t, exitUsage, try(t, "--exit-done", "-1").code)
+		require.Equal(t, said{code: exitUsage, err: "redlock: --exit-done -1 must be from 0 to 255\n"}, try(t, "--exit-done=-1"))
 	})
 
 	t.Run("a skip in JSON has the kind done", func(t *testing.T) {

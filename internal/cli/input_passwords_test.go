@@ -87,6 +87,20 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 	}
 	up := strings.Join(guarded.addrs(), ",")
 
+	// init and run exit with exitConfig if the login is refused, and with exitNoQuorum if the node timeout comes first.
+	refusedOrLate := []int{exitConfig, exitNoQuorum}
+	commands := []struct {
+		line  string
+		codes []int
+	}{
+		{"inspect x", []int{exitNoQuorum}},
+		{"check", []int{exitFailed}},
+		{"--json check", []int{exitFailed}},
+		{"init", refusedOrLate},
+		{"run --wait 0s x -- env", refusedOrLate},
+		{"--nonsense", []int{exitUsage}},
+	}
+
 	// A failed connection shows no password.
 	for _, env := range [][]string{
 		{"REDLOCK_NODES=" + up, "REDLOCK_PASSWORD=" + secret},
@@ -97,20 +111,30 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 		{"REDLOCK_NODES=redis+cluster://u:" + secret + "@" + up},
 		{"REDLOCK_NODES=rediss://u:" + secret + "@" + f.servers[0].Addr()},
 	} {
-		for _, cmd := range [][]string{{"inspect", "x"}, {"check"}, {"--json", "check"}, {"init"}, {"run", "--wait", "0s", "x", "--", "env"}, {"--nonsense"}} {
-			r := call(t, env, cmd...)
-			require.NotContains(t, r.out+r.err, secret, "%v %q", env, cmd)
-			require.NotEqual(t, 0, r.code, "%v %q: the credentials are wrong", env, cmd)
-			require.NotContains(t, r.err, "command line")
+		for _, c := range commands {
+			r := call(t, env, strings.Fields(c.line)...)
+			require.NotContains(t, r.out+r.err, secret, "%v %s", env, c.line)
+			require.Contains(t, c.codes, r.code, "%v %s: %s", env, c.line, r.err)
+			require.NotContains(t, r.err, "command line", "%v %s", env, c.line)
 		}
 	}
 
 	// Nor does a usage error.
-	for _, node := range []string{"redis://u:" + secret + "@h:1", "redis+sentinel://h:1/n?sentinel_password=" + secret} {
-		for _, args := range [][]string{{node, "check"}, {"--nodes", node, "--nonsense"}, {"--nodes", node, "--nodes", node, "inspect"}, {"--nodes=" + node, "check", node}} {
-			r := call(t, nil, args...)
-			require.Equal(t, 64, r.code, args)
-			require.NotContains(t, r.out+r.err, secret, args)
+	addr := guarded.servers[0].Addr()
+	for _, node := range []string{"redis://u:" + secret + "@" + addr, "redis+sentinel://" + addr + "/n?sentinel_password=" + secret} {
+		for _, c := range []struct {
+			args []string
+			says string
+		}{
+			{[]string{node, "check"}, "unexpected argument (an address with a password)"},
+			{[]string{"--nodes", node, "--nonsense"}, "unknown flag --nonsense"},
+			{[]string{"--nodes", node, "--nodes", node, "inspect"}, `expected "<name>"`},
+			{[]string{"--nodes=" + node, "check", node}, "unexpected argument (an address with a password)"},
+		} {
+			r := call(t, nil, c.args...)
+			require.Equal(t, exitUsage, r.code, "%q: %s", c.args, r.err)
+			require.Contains(t, r.err, c.says, "%q", c.args)
+			require.NotContains(t, r.out+r.err, secret, "%q", c.args)
 		}
 	}
 

@@ -213,3 +213,10 @@ func script(t *testing.T, text string) string {
 	testmain.WriteProgram(t, path, "#!/bin/bash\n"+text+"\n")
 	return path
 }
+
+// requireUsageError requires that an invocation was refused as a usage error, and for the given reason.
+func requireUsageError(t *testing.T, r said, reason string) {
+	t.Helper()
+	require.Equal(t, exitUsage, r.code, "want a refusal with %q, got: %s", reason, r.err)
+	require.Contains(t, r.err, reason)
+}
