@@ -155,16 +155,18 @@ func TestAnUndoIsRepeated(t *testing.T) {
 func TestConcurrentChanges_ExactlyOneSucceeds(t *testing.T) {
 	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open, locktest.Finish} {
 		for name, first := range map[string]func(*fleet) error{"a move": move("012", "678", 1), "a Reseal": reseal("01267", 0)} {
-			synctest.Test(t, func(t *testing.T) {
-				f := locktest.NewFleet(t, "012")
-				var second error
-				err := first(f.Meanwhile(pass, func() { second = f.Move("012", "345", 1) }))
-				require.NotEqual(t, err == nil, second == nil, "%s, before %s: %v; %v", name, pass, err, second)
-				if second == nil {
-					require.True(t, f.Grants("345", 1))
-					require.False(t, f.Grants("01267", 0))
-					require.ErrorIs(t, first(f), redlock.ErrConfig)
-				}
+			t.Run(fmt.Sprintf("%s, before %s", name, pass), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := locktest.NewFleet(t, "012")
+					var second error
+					err := first(f.Meanwhile(pass, func() { second = f.Move("012", "345", 1) }))
+					require.NotEqual(t, err == nil, second == nil, "%v; %v", err, second)
+					if second == nil {
+						require.True(t, f.Grants("345", 1))
+						require.False(t, f.Grants("01267", 0))
+						require.ErrorIs(t, first(f), redlock.ErrConfig)
+					}
+				})
 			})
 		}
 	}
@@ -184,17 +186,19 @@ func TestAMoveOvertakesAReseal(t *testing.T) {
 func TestReconfigure_GoesOnWithAReplacementForADeadNewServer(t *testing.T) {
 	for _, pass := range []locktest.Pass{locktest.Close, locktest.Commit, locktest.Open} {
 		for _, lists := range [][2]string{{"345", "346"}, {"01245", "01246"}} {
-			synctest.Test(t, func(t *testing.T) {
-				f := locktest.NewFleet(t, "012")
-				require.ErrorContains(t, f.Cut(pass, "5").Move("012", lists[0], 1), "list an empty server in its place")
+			t.Run(fmt.Sprintf("to %s, cut in %s", lists[0], pass), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := locktest.NewFleet(t, "012")
+					require.ErrorContains(t, f.Cut(pass, "5").Move("012", lists[0], 1), "list an empty server in its place")
 
-				f.Mems[5].Kill()
-				require.ErrorContains(t, f.Move("012", lists[0], 1), "list an empty server in its place")
-				require.ErrorContains(t, f.Move("012", lists[0], 1, f.Nodes("5")...), "list an empty server in its place")
+					f.Mems[5].Kill()
+					require.ErrorContains(t, f.Move("012", lists[0], 1), "list an empty server in its place")
+					require.ErrorContains(t, f.Move("012", lists[0], 1, f.Nodes("5")...), "list an empty server in its place")
 
-				require.NoError(t, f.Move("012", lists[1], 1))
-				require.NotEmpty(t, f.Seals()[6])
-				require.True(t, f.Grants(lists[1], 1))
+					require.NoError(t, f.Move("012", lists[1], 1))
+					require.NotEmpty(t, f.Seals()[6])
+					require.True(t, f.Grants(lists[1], 1))
+				})
 			})
 		}
 	}
@@ -276,19 +280,21 @@ func TestAChangeWithNothingToDo(t *testing.T) {
 // An error says whether anything was written.
 func TestReconfigure_SaysWhatItHasWrittenWhenCanceled(t *testing.T) {
 	for pass, says := range map[locktest.Pass]string{"": "has written nothing", locktest.Commit: "UndoReconfigure on a Locker with the old list, list version 0", locktest.Finish: "before you give clients the new list"} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFleet(t, "012")
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			if pass == "" {
-				f.Mems[3].Hang()
-				time.AfterFunc(time.Millisecond, cancel)
-			}
-			f.Meanwhile(pass, func() { cancel(); time.Sleep(time.Millisecond) })
+		t.Run(says, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if pass == "" {
+					f.Mems[3].Hang()
+					time.AfterFunc(time.Millisecond, cancel)
+				}
+				f.Meanwhile(pass, func() { cancel(); time.Sleep(time.Millisecond) })
 
-			err := f.Client("345", 1).Reconfigure(ctx, f.Nodes("012"))
-			require.ErrorIs(t, err, context.Canceled)
-			require.ErrorContains(t, err, says)
+				err := f.Client("345", 1).Reconfigure(ctx, f.Nodes("012"))
+				require.ErrorIs(t, err, context.Canceled)
+				require.ErrorContains(t, err, says)
+			})
 		})
 	}
 }
@@ -438,26 +444,35 @@ func TestRetireRefusesAClientOnceTheNodeHasAnswered(t *testing.T) {
 
 // A lease outlives the retirement of a minority, and no other foreign seal.
 func TestRetireEndsNoLease(t *testing.T) {
-	for seal, lives := range map[string]bool{"": true, "retired|3@1": false, "strict|5": false} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFleet(t, "012")
-			l := f.Client("012", 0)
-			lease, err := l.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			require.NoError(t, f.Retire("2"))
-			if seal != "" {
-				f.Mems[2].Put(backend.SealPrefix+"lock:", "v1|"+seal+"|1000|0|0|"+f.Mems[2].Replid(), 0)
-			}
+	for name, c := range map[string]struct {
+		seal  string
+		lives bool
+	}{
+		"retired by hand":         {"", true},
+		"retired by a move":       {"retired|3@1", false},
+		"sealed for another list": {"strict|5", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				l := f.Client("012", 0)
+				lease, err := l.Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				require.NoError(t, f.Retire("2"))
+				if c.seal != "" {
+					f.Mems[2].Put(backend.SealPrefix+"lock:", "v1|"+c.seal+"|1000|0|0|"+f.Mems[2].Replid(), 0)
+				}
 
-			time.Sleep(time.Minute)
-			require.Equal(t, lives, lease.Err() == nil, seal)
+				time.Sleep(time.Minute)
+				require.Equal(t, c.lives, lease.Err() == nil, "%v", lease.Err())
 
-			_, err = l.TryAcquire(t.Context(), "y")
-			require.ErrorIs(t, err, redlock.ErrConfig)
-			if lives {
-				_, err = f.Client("013", 0).TryAcquire(t.Context(), "x")
-				require.ErrorIs(t, err, redlock.ErrHeld)
-			}
+				_, err = l.TryAcquire(t.Context(), "y")
+				require.ErrorIs(t, err, redlock.ErrConfig)
+				if c.lives {
+					_, err = f.Client("013", 0).TryAcquire(t.Context(), "x")
+					require.ErrorIs(t, err, redlock.ErrHeld)
+				}
+			})
 		})
 	}
 }

@@ -223,30 +223,32 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 
 func TestHealthThatIsCutShortBlamesNoNode(t *testing.T) {
 	for _, want := range []error{context.Canceled, redlock.ErrClosed} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			l := locktest.OverMem(t, mems, locktest.NoLog)
-			require.NoError(t, l.Init(t.Context()))
-			for _, m := range mems {
-				m.Delay(locktest.NodeTimeoutOf(l) / 2)
-			}
+		t.Run(want.Error(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				l := locktest.OverMem(t, mems, locktest.NoLog)
+				require.NoError(t, l.Init(t.Context()))
+				for _, m := range mems {
+					m.Delay(locktest.NodeTimeoutOf(l) / 2)
+				}
 
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			health := make(chan redlock.Health, 1)
-			go func() { health <- l.Health(ctx) }()
-			synctest.Wait()
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				health := make(chan redlock.Health, 1)
+				go func() { health <- l.Health(ctx) }()
+				synctest.Wait()
 
-			if errors.Is(want, context.Canceled) {
-				cancel()
-			} else {
-				require.NoError(t, l.Close())
-			}
+				if errors.Is(want, context.Canceled) {
+					cancel()
+				} else {
+					require.NoError(t, l.Close())
+				}
 
-			h := <-health
-			require.ErrorIs(t, h.Err(), want)
-			require.NotErrorIs(t, h.Err(), redlock.ErrNoQuorum)
-			require.ErrorIs(t, h.Nodes[0].Err, want)
+				h := <-health
+				require.ErrorIs(t, h.Err(), want)
+				require.NotErrorIs(t, h.Err(), redlock.ErrNoQuorum)
+				require.ErrorIs(t, h.Nodes[0].Err, want)
+			})
 		})
 	}
 }
@@ -356,9 +358,9 @@ func TestHealthOfARealServer(t *testing.T) {
 		require.NoError(t, admin.Do(ctx, c.bad...).Err())
 		err := l.Health(ctx).Err()
 		require.ErrorIs(t, err, redlock.ErrNoQuorum, c.bad)
-		require.ErrorContains(t, err, c.says)
-		require.NoError(t, admin.Do(ctx, c.good...).Err())
-		require.NoError(t, l.Health(ctx).Err())
+		require.ErrorContains(t, err, c.says, c.bad)
+		require.NoError(t, admin.Do(ctx, c.good...).Err(), c.good)
+		require.NoError(t, l.Health(ctx).Err(), c.good)
 	}
 
 	require.Equal(t, before, changes())
@@ -381,15 +383,15 @@ func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorContains(t, err, c.do)
 		r := l.Check(t.Context())[0]
-		require.False(t, r.OK)
+		require.False(t, r.OK, c.setting)
 		require.Contains(t, found(r, redlock.Problem), "it grants no locks now: "+c.says)
 		require.Contains(t, found(r, redlock.Problem), " -> "+c.do)
 
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
-		require.True(t, l.Check(t.Context())[0].OK)
+		require.True(t, l.Check(t.Context())[0].OK, c.setting)
 		lease, err := l.TryAcquire(t.Context(), "x")
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
+		require.NoError(t, err, c.setting)
+		require.NoError(t, lease.Release(t.Context()), c.setting)
 	}
 }
 
@@ -542,38 +544,42 @@ func TestServersThatHidePartsOfInfo_VoteOnlyIfSafeOrWithBestEffort(t *testing.T)
 }
 
 func TestCheckNamesOtherPrefixes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems, cluster := locktest.MemNodes(3), locktest.NewFakeCluster(3, 3)
-		for _, under := range []func(prefix string) *redlock.Locker{
-			func(prefix string) *redlock.Locker { return locktest.OverMem(t, mems, redlock.WithKeyPrefix(prefix)) },
-			func(prefix string) *redlock.Locker {
-				return locktest.OverFake(t, cluster.Votes(3), redlock.WithKeyPrefix(prefix))
-			},
-		} {
-			l := under("lock:")
-			require.NoError(t, l.Init(t.Context()))
-			require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "prefix")
+	for _, shape := range []string{"masters", "a Cluster"} {
+		t.Run(shape, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems, cluster := locktest.MemNodes(3), locktest.NewFakeCluster(3, 3)
+				under := func(prefix string) *redlock.Locker {
+					if shape == "masters" {
+						return locktest.OverMem(t, mems, redlock.WithKeyPrefix(prefix))
+					}
+					return locktest.OverFake(t, cluster.Votes(3), redlock.WithKeyPrefix(prefix))
+				}
 
-			for _, prefix := range []string{"b:", "{a}:"} {
-				require.NoError(t, under(prefix).Init(t.Context()))
-			}
-			for _, r := range l.Check(t.Context()) {
-				require.True(t, r.OK)
-				require.Equal(t, []string{"b:", "{a}:"}, r.OtherPrefixes)
-				require.Contains(t, found(r, redlock.Info), `also sealed for the prefixes "b:", "{a}:": `)
-				require.NotContains(t, found(r, redlock.Warning), "prefix")
-			}
+				l := under("lock:")
+				require.NoError(t, l.Init(t.Context()))
+				require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "prefix")
 
-			for i := range 10 {
-				require.NoError(t, under(fmt.Sprint("lock:", i)).Init(t.Context()))
-			}
-			r := l.Check(t.Context())[0]
-			require.Len(t, r.OtherPrefixes, 2+10)
-			require.Contains(t, found(r, redlock.Info), `"lock:8" and 2 more`)
-			require.Contains(t, found(r, redlock.Warning), `under "lock:" and under the prefixes "lock:0", `)
-			require.Contains(t, found(under("lock:0").Check(t.Context())[0], redlock.Warning), `under "lock:0" and under the prefix "lock:", `)
-		}
-	})
+				for _, prefix := range []string{"b:", "{a}:"} {
+					require.NoError(t, under(prefix).Init(t.Context()))
+				}
+				for _, r := range l.Check(t.Context()) {
+					require.True(t, r.OK)
+					require.Equal(t, []string{"b:", "{a}:"}, r.OtherPrefixes)
+					require.Contains(t, found(r, redlock.Info), `also sealed for the prefixes "b:", "{a}:": `)
+					require.NotContains(t, found(r, redlock.Warning), "prefix")
+				}
+
+				for i := range 10 {
+					require.NoError(t, under(fmt.Sprint("lock:", i)).Init(t.Context()))
+				}
+				r := l.Check(t.Context())[0]
+				require.Len(t, r.OtherPrefixes, 2+10)
+				require.Contains(t, found(r, redlock.Info), `"lock:8" and 2 more`)
+				require.Contains(t, found(r, redlock.Warning), `under "lock:" and under the prefixes "lock:0", `)
+				require.Contains(t, found(under("lock:0").Check(t.Context())[0], redlock.Warning), `under "lock:0" and under the prefix "lock:", `)
+			})
+		})
+	}
 }
 
 func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
@@ -600,10 +606,10 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 	for _, c := range []struct{ setting, bad, good string }{{"min-replicas-max-lag", "11", "10"}, {"repl-backlog-ttl", "12", "0"}} {
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.bad).Err())
 		for _, n := range []redlock.Node{plain, endpoint} {
-			require.Contains(t, found(check(n), redlock.Warning), "its "+c.setting+" is "+c.bad)
+			require.Contains(t, found(check(n), redlock.Warning), "its "+c.setting+" is "+c.bad, n.String())
 		}
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
-		require.Empty(t, found(check(endpoint), redlock.Warning))
+		require.Empty(t, found(check(endpoint), redlock.Warning), c.setting)
 	}
 
 	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-config").Err())

@@ -49,7 +49,9 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 // while knows that this was no failover, and tells those that come later.
 func TestClusterSlotsMovedBeforeAProcessStarts(t *testing.T) {
 	for _, maxTTL := range []time.Duration{100 * time.Millisecond, locktest.DefaultTTL} { // the quarantine follows from it
-		synctest.Test(t, func(t *testing.T) { slotsMovedBefore(t, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL)) })
+		t.Run("max TTL "+maxTTL.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { slotsMovedBefore(t, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL)) })
+		})
 	}
 }
 
@@ -77,25 +79,27 @@ func TestClusterRefusalsAreNoVotes(t *testing.T) {
 		"MOVED 1 10.0.0.2:6379": true, "CLUSTERDOWN Hash slot not served": true, "LOADING Redis is loading": true,
 		"READONLY You can't write": true, "ASK 1 10.0.0.2:6379": false, "TRYAGAIN Multiple keys request": false,
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeCluster(3, 3)
-			a := locktest.OverFake(t, f.Votes(1))
-			require.NoError(t, a.Init(t.Context()))
-			k := cluster.BucketFor("lock:x", 0, 1)
-			require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
-			asks := f.Asked(0)
+		t.Run(words, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeCluster(3, 3)
+				a := locktest.OverFake(t, f.Votes(1))
+				require.NoError(t, a.Init(t.Context()))
+				k := cluster.BucketFor("lock:x", 0, 1)
+				require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
+				asks := f.Asked(0)
 
-			f.Refuse(k, words)
-			_, err := a.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrNoQuorum, words)
-			require.ErrorContains(t, err, words[:5])
-			require.NotErrorIs(t, err, redlock.ErrConfig, words)
-			time.Sleep(200 * time.Millisecond)
-			require.Equal(t, drops, f.Asked(0) > asks, "%s: the owner is looked up again", words)
+				f.Refuse(k, words)
+				_, err := a.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				require.ErrorContains(t, err, words[:5])
+				require.NotErrorIs(t, err, redlock.ErrConfig)
+				time.Sleep(200 * time.Millisecond)
+				require.Equal(t, drops, f.Asked(0) > asks, "the owner is looked up again")
 
-			f.Refuse(k, "")
-			time.Sleep(time.Second)
-			require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
+				f.Refuse(k, "")
+				time.Sleep(time.Second)
+				require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
+			})
 		})
 	}
 }
@@ -256,19 +260,21 @@ func TestSlotLookup_IsATimeoutOnlyIfItWasLate(t *testing.T) {
 		true:  func(f *locktest.FakeCluster, i int) { f.Delay(i, time.Minute) },
 		false: func(f *locktest.FakeCluster, i int) { f.Mems[i].Kill() },
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeCluster(3, 3)
-			for i := range 3 {
-				trouble(f, i)
-			}
-			down := make(chan error, 3)
-			l := locktest.OverFake(t, f.Votes(3, 0, 1, 2), redlock.WithHooks(redlock.Hooks{NodeDown: func(e redlock.NodeEvent) { down <- e.Err }}))
+		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeCluster(3, 3)
+				for i := range 3 {
+					trouble(f, i)
+				}
+				down := make(chan error, 3)
+				l := locktest.OverFake(t, f.Votes(3, 0, 1, 2), redlock.WithHooks(redlock.Hooks{NodeDown: func(e redlock.NodeEvent) { down <- e.Err }}))
 
-			_, err := l.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrNoQuorum)
-			err = <-down
-			require.Equal(t, late, diag.IsTimeout(err), "%v", err)
-			require.ErrorContains(t, err, "no node of the Cluster answered")
+				_, err := l.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				err = <-down
+				require.Equal(t, late, diag.IsTimeout(err), "%v", err)
+				require.ErrorContains(t, err, "no node of the Cluster answered")
+			})
 		})
 	}
 }
@@ -303,22 +309,24 @@ func (s slowCluster) Dial(ctx context.Context, addr string, timeout time.Duratio
 func TestLease_IsRenewedBeforeIdleBucketsReconnect(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, k := range []int{0, 31, 63} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeCluster(2, 1)
-			slow := slowCluster{f, ttl / 16}
-			nodes := locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1)}})
-			l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(2*slow.each))
-			require.NoError(t, l.Init(t.Context()))
-			first, err := l.Acquire(t.Context(), locktest.NameInBucket(t, (k+1)%cluster.Buckets))
-			require.NoError(t, err)
-			lease, err := l.Acquire(t.Context(), locktest.NameInBucket(t, k))
-			require.NoError(t, err)
+		t.Run(fmt.Sprint("bucket ", k), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeCluster(2, 1)
+				slow := slowCluster{f, ttl / 16}
+				nodes := locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1)}})
+				l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(2*slow.each))
+				require.NoError(t, l.Init(t.Context()))
+				first, err := l.Acquire(t.Context(), locktest.NameInBucket(t, (k+1)%cluster.Buckets))
+				require.NoError(t, err)
+				lease, err := l.Acquire(t.Context(), locktest.NameInBucket(t, k))
+				require.NoError(t, err)
 
-			f.FailOver(0, 1, 9)
-			_ = first.Release(t.Context()) // it finds the failover, and all other buckets get in line
-			time.Sleep(3 * ttl)
-			require.NoError(t, lease.Err(), "bucket %d", k)
-			require.NoError(t, lease.Release(t.Context()))
+				f.FailOver(0, 1, 9)
+				_ = first.Release(t.Context()) // it finds the failover, and all other buckets get in line
+				time.Sleep(3 * ttl)
+				require.NoError(t, lease.Err())
+				require.NoError(t, lease.Release(t.Context()))
+			})
 		})
 	}
 }

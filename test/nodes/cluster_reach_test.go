@@ -101,19 +101,21 @@ func reachesAllMasters(t *testing.T, opt *redis.ClusterOptions) {
 
 func TestANewClientThatFailsIsNamed(t *testing.T) {
 	for want, takes := range map[string]time.Duration{"returned nil": 0, "has not returned": time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			l := locktest.OverFake(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"a.invalid:1"}, NewClient: func(*redis.Options) *redis.Client {
-				time.Sleep(takes)
-				return nil
-			}}, 1), locktest.NoLog)
+		t.Run(want, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				l := locktest.OverFake(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"a.invalid:1"}, NewClient: func(*redis.Options) *redis.Client {
+					time.Sleep(takes)
+					return nil
+				}}, 1), locktest.NoLog)
 
-			err := l.Init(t.Context())
-			require.ErrorContains(t, err, "NewClient")
-			require.ErrorContains(t, err, want)
-			require.NoError(t, l.Close())
-			require.Less(t, time.Since(began), time.Minute)
-			time.Sleep(takes)
+				err := l.Init(t.Context())
+				require.ErrorContains(t, err, "NewClient")
+				require.ErrorContains(t, err, want)
+				require.NoError(t, l.Close())
+				require.Less(t, time.Since(began), time.Minute)
+				time.Sleep(takes)
+			})
 		})
 	}
 }

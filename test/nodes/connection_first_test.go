@@ -147,8 +147,10 @@ func TestFirstConnectionToAServer(t *testing.T) {
 			{Addr: secure, Password: "S3CRET", Dialer: (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext},
 		},
 	} {
-		requireAdvice(t, []redlock.Node{redlock.Master(options[0])}, "", advice)
-		requireLock(t, []redlock.Node{redlock.Master(options[1])})
+		t.Run(advice, func(t *testing.T) {
+			requireAdvice(t, []redlock.Node{redlock.Master(options[0])}, "", advice)
+			requireLock(t, []redlock.Node{redlock.Master(options[1])})
+		})
 	}
 }
 

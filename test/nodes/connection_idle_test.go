@@ -102,7 +102,7 @@ func TestIdleLocker_LetsAQuarantinePass(t *testing.T) {
 			time.Sleep(35 * time.Second)
 			require.NoError(s, s.try(), "after %v", down)
 			time.Sleep(time.Minute)
-			require.Zero(s, s.costOf(time.Hour))
+			require.Zero(s, s.costOf(time.Hour), "after %v", down)
 		}
 	})
 }

@@ -90,20 +90,28 @@ func TestEndpointKeepsALeaseWhereTheOldMasterStandsDown(t *testing.T) {
 }
 
 func TestParseEndpoint(t *testing.T) {
-	nodes, err := redlock.ParseNodes("redis+endpoint://u:s%40crit@cache/3", "rediss+endpoint://:k@cache:6380?server_name=c", "valkey+endpoint://other")
-	require.NoError(t, err)
-	opt := locktest.DialerOf(nodes[0]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options
-	require.Equal(t, []any{"cache:6379", "u", "s@crit", 3}, []any{opt.Addr, opt.Username, opt.Password, opt.DB})
-	require.Equal(t, "redis+endpoint://cache:6379/3", nodes[0].String())
-	require.Equal(t, "c", locktest.DialerOf(nodes[1]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options.TLSConfig.ServerName)
-	_, err = redlock.New([]redlock.Node{nodes[2], redlock.Master(&redis.Options{Addr: "other:6379"})})
-	require.ErrorIs(t, err, redlock.ErrConfig, "one address, listed twice")
-	for _, url := range []string{"redis+endpoint://", "redis+endpoint://a,b", "redis+endpoint://h?secret=1", "redis+endpoint://u:secret@h:0"} {
-		_, err := redlock.ParseNodes(url)
-		require.ErrorIs(t, err, redlock.ErrConfig, url)
-		require.NotContains(t, err.Error(), "secret", url)
-	}
-	require.ErrorContains(t, locktest.ErrorOf(redlock.Endpoint(nil)), "nil options")
+	t.Run("good URLs", func(t *testing.T) {
+		nodes, err := redlock.ParseNodes("redis+endpoint://u:s%40crit@cache/3", "rediss+endpoint://:k@cache:6380?server_name=c", "valkey+endpoint://other")
+		require.NoError(t, err)
+		opt := locktest.DialerOf(nodes[0]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options
+		require.Equal(t, []any{"cache:6379", "u", "s@crit", 3}, []any{opt.Addr, opt.Username, opt.Password, opt.DB})
+		require.Equal(t, "redis+endpoint://cache:6379/3", nodes[0].String())
+		require.Equal(t, "c", locktest.DialerOf(nodes[1]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options.TLSConfig.ServerName)
+		_, err = redlock.New([]redlock.Node{nodes[2], redlock.Master(&redis.Options{Addr: "other:6379"})})
+		require.ErrorIs(t, err, redlock.ErrConfig, "one address, listed twice")
+	})
+
+	t.Run("bad URLs are refused without their secrets", func(t *testing.T) {
+		for _, url := range []string{"redis+endpoint://", "redis+endpoint://a,b", "redis+endpoint://h?secret=1", "redis+endpoint://u:secret@h:0"} {
+			_, err := redlock.ParseNodes(url)
+			require.ErrorIs(t, err, redlock.ErrConfig, url)
+			require.NotContains(t, err.Error(), "secret", url)
+		}
+	})
+
+	t.Run("nil options are refused", func(t *testing.T) {
+		require.ErrorContains(t, locktest.ErrorOf(redlock.Endpoint(nil)), "nil options")
+	})
 }
 
 // Clients that still list the address as a plain master lock the same names, and neither kind

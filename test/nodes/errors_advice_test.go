@@ -99,15 +99,20 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 
 // Two nodes look new, but the third has a seal from before its promotion, or may have one and does not answer.
 func TestQuarantineAdvice_OmitsTheTestModeUnlessAllNodesAreNew(t *testing.T) {
-	for _, fault := range []func(*redlocktest.Node){(*redlocktest.Node).Kill, func(n *redlocktest.Node) { n.Demote(); n.Promote() }} {
-		synctest.Test(t, func(t *testing.T) {
-			l, nodes := redlocktest.NewLocker(t, 3)
-			require.NoError(t, l.Close())
-			nodes.At(0).Forget()
-			nodes.At(1).Forget()
-			fault(nodes.At(2))
-			nodes.At(2).Delay(time.Millisecond) // so that the other two decide the round
-			require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error())
+	for name, fault := range map[string]func(*redlocktest.Node){
+		"the third is down":       (*redlocktest.Node).Kill,
+		"the third was a replica": func(n *redlocktest.Node) { n.Demote(); n.Promote() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, nodes := redlocktest.NewLocker(t, 3)
+				require.NoError(t, l.Close())
+				nodes.At(0).Forget()
+				nodes.At(1).Forget()
+				fault(nodes.At(2))
+				nodes.At(2).Delay(time.Millisecond) // so that the other two decide the round
+				require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error())
+			})
 		})
 	}
 }

@@ -36,13 +36,15 @@ func TestNodesWithOneCauseShareAnEntry(t *testing.T) {
 		"NOAUTH Authentication required.": "mem0, mem1: acquire: refused NOAUTH Authentication required: the node requires a password",
 		"OOM command not allowed":         "mem0, mem1: acquire: OOM command not allowed (raise maxmemory",
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			mems[0].RefuseAll(errors.New(refusal))
-			mems[1].RefuseAll(errors.New(refusal))
+		t.Run(refusal, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.InitialisedNodes(t, 3)
+				mems[0].RefuseAll(errors.New(refusal))
+				mems[1].RefuseAll(errors.New(refusal))
 
-			_, err := locktest.OverMem(t, mems, locktest.NoLog).TryAcquire(t.Context(), "x")
-			requireOnce(t, err.Error(), want, "redlock: ", "mem0", "mem1")
+				_, err := locktest.OverMem(t, mems, locktest.NoLog).TryAcquire(t.Context(), "x")
+				requireOnce(t, err.Error(), want, "redlock: ", "mem0", "mem1")
+			})
 		})
 	}
 }

@@ -124,25 +124,27 @@ func TestInitWarnsOfAServerThatHasJustStarted(t *testing.T) {
 		"within a longer one":   {time.Minute, []redlock.Option{redlock.WithMaxTTL(time.Minute)}, true},
 		"best effort":           {0, []redlock.Option{redlock.WithBestEffort()}, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(3)
-			mems[1].Kill()
-			mems[1].Start()
-			time.Sleep(c.uptime)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(3)
+				mems[1].Kill()
+				mems[1].Start()
+				time.Sleep(c.uptime)
 
-			logOfInit := func() string {
-				var log bytes.Buffer
-				l, err := redlock.New(locktest.NodesAt(mems, 0, 1, 2), append(c.opts, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
-				require.NoError(t, err)
-				require.NoError(t, l.Init(t.Context()))
-				require.NoError(t, l.Close())
-				return log.String()
-			}
+				logOfInit := func() string {
+					var log bytes.Buffer
+					l, err := redlock.New(locktest.NodesAt(mems, 0, 1, 2), append(c.opts, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
+					require.NoError(t, err)
+					require.NoError(t, l.Init(t.Context()))
+					require.NoError(t, l.Close())
+					return log.String()
+				}
 
-			if c.warns {
-				require.Regexp(t, `has just started.* nodes=\[mem1\] `, logOfInit(), "%s: the others know that they are new", name)
-			}
-			require.Empty(t, logOfInit(), name)
+				if c.warns {
+					require.Regexp(t, `has just started.* nodes=\[mem1\] `, logOfInit(), "the others know that they are new")
+				}
+				require.Empty(t, logOfInit())
+			})
 		})
 	}
 }

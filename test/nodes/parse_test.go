@@ -84,44 +84,54 @@ func TestClusterRefusesBadArguments(t *testing.T) {
 		"replicas":           redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"h1:1"}, RouteByLatency: true}, 3),
 		"listed twice":       append(redlock.Cluster(opt("h1:1"), 1), redlock.Cluster(opt("h1:1"), 1)...),
 	} {
-		_, err := redlock.New(nodes)
-		require.ErrorIs(t, err, redlock.ErrConfig, what)
+		t.Run(what, func(t *testing.T) {
+			_, err := redlock.New(nodes)
+			require.ErrorIs(t, err, redlock.ErrConfig)
+		})
 	}
 
-	o := opt("h1:1")
-	nodes := redlock.Cluster(o, 3)
-	o.Addrs[0] = "changed:1"
-	require.Contains(t, nodes[0].String(), "h1:1", "the options are copied")
-	l, err := redlock.New(nodes)
-	require.NoError(t, err, "without I/O")
-	require.NoError(t, l.Close())
+	t.Run("good options are copied, and need no I/O", func(t *testing.T) {
+		o := opt("h1:1")
+		nodes := redlock.Cluster(o, 3)
+		o.Addrs[0] = "changed:1"
+		require.Contains(t, nodes[0].String(), "h1:1", "the options are copied")
+		l, err := redlock.New(nodes)
+		require.NoError(t, err, "without I/O")
+		require.NoError(t, l.Close())
+	})
 }
 
 // What a cloud's portal shows is a connection string for other libraries. In a list of nodes,
 // or cut at its commas, it has a key that nobody may print.
 func TestAConnectionStringIsNoHost(t *testing.T) {
 	const portal = "cache.example.test:6380,password=S3cretS3cret+1=,ssl=True,abortConnect=False"
-	for _, list := range [][]string{
-		{portal}, strings.Split(portal, ","), strings.Split(strings.ReplaceAll(portal, "+1", "/1"), ","),
-		{"S3cretS3cret="}, {"redis://h?password=S3cretS3cret"}, {"redis+sentinel://h,password=S3cretS3cret/m"}, {"redis+cluster://h:1,password=S3cretS3cret"},
-	} {
-		_, err := redlock.ParseNodes(list...)
-		require.ErrorIs(t, err, redlock.ErrConfig, "%q", list)
-		require.NotContains(t, err.Error(), "S3cret", "%q", list)
-	}
+	t.Run("ParseNodes refuses it without the key", func(t *testing.T) {
+		for _, list := range [][]string{
+			{portal}, strings.Split(portal, ","), strings.Split(strings.ReplaceAll(portal, "+1", "/1"), ","),
+			{"S3cretS3cret="}, {"redis://h?password=S3cretS3cret"}, {"redis+sentinel://h,password=S3cretS3cret/m"}, {"redis+cluster://h:1,password=S3cretS3cret"},
+		} {
+			_, err := redlock.ParseNodes(list...)
+			require.ErrorIs(t, err, redlock.ErrConfig, "%q", list)
+			require.NotContains(t, err.Error(), "S3cret", "%q", list)
+		}
+	})
 
-	_, err := redlock.ParseNodes(strings.Split(portal, ",")...)
-	require.ErrorContains(t, err, "rediss://:KEY@host:port")
+	t.Run("the error shows the URL to use", func(t *testing.T) {
+		_, err := redlock.ParseNodes(strings.Split(portal, ",")...)
+		require.ErrorContains(t, err, "rediss://:KEY@host:port")
+	})
 
-	for _, node := range []redlock.Node{
-		redlock.Master(&redis.Options{Addr: portal}),
-		redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"password=S3cret:1"}}),
-		redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"password=S3cret:1"}}, 1)[0],
-	} {
-		_, err := redlock.New([]redlock.Node{node})
-		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.NotContains(t, err.Error(), "S3cret")
-	}
+	t.Run("New refuses it in options without the key", func(t *testing.T) {
+		for i, node := range []redlock.Node{
+			redlock.Master(&redis.Options{Addr: portal}),
+			redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"password=S3cret:1"}}),
+			redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"password=S3cret:1"}}, 1)[0],
+		} {
+			_, err := redlock.New([]redlock.Node{node})
+			require.ErrorIs(t, err, redlock.ErrConfig, "node %d", i)
+			require.NotContains(t, err.Error(), "S3cret", "node %d", i)
+		}
+	})
 }
 
 func TestParseNodes_AcceptsOnlyValidHosts(t *testing.T) {

@@ -181,18 +181,20 @@ func TestScanDoesNotWaitForANodeThatIsDown(t *testing.T) {
 func TestScanRestsBetweenPages(t *testing.T) {
 	const work = 5 * time.Millisecond
 	for trip, want := range map[time.Duration]time.Duration{0: 2 * work, 2 * time.Millisecond: 2 * work, 50 * time.Millisecond: 55 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
-			var starts []time.Time
-			l, _ := withPages(t, func(page int, mem *memnode.Node) error {
-				if starts = append(starts, time.Now()); page == 1 {
-					mem.Delay(trip)
-					mem.Reset() // the next connection measures the round trip
-				}
-				time.Sleep(work)
-				return nil
+		t.Run("a round trip of "+trip.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var starts []time.Time
+				l, _ := withPages(t, func(page int, mem *memnode.Node) error {
+					if starts = append(starts, time.Now()); page == 1 {
+						mem.Delay(trip)
+						mem.Reset() // the next connection measures the round trip
+					}
+					time.Sleep(work)
+					return nil
+				})
+				scanned(t.Context(), t, l, "k*")
+				require.Equal(t, want, starts[len(starts)-1].Sub(starts[len(starts)-2]))
 			})
-			scanned(t.Context(), t, l, "k*")
-			require.Equal(t, want, starts[len(starts)-1].Sub(starts[len(starts)-2]), trip)
 		})
 	}
 }

@@ -74,27 +74,29 @@ func TestSentinelIsAskedAfterASuspend(t *testing.T) {
 // has followed the master knows that it is the same, and writes that down for others.
 func TestSentinelsThatRestartCostNothing(t *testing.T) {
 	for _, epoch := range []int64{0, 7} { // they kept their data, or were made anew
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.MemNodes(1)
-			f := locktest.NewFakeGroup(mems).Names(0, 7)
-			l := locktest.OverGroup(t, f)
-			require.NoError(t, l.Init(t.Context()))
-			lease, err := l.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-			time.Sleep(time.Minute)
+		t.Run(fmt.Sprint("with epoch ", epoch), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mems := locktest.MemNodes(1)
+				f := locktest.NewFakeGroup(mems).Names(0, 7)
+				l := locktest.OverGroup(t, f)
+				require.NoError(t, l.Init(t.Context()))
+				lease, err := l.Acquire(t.Context(), "x")
+				require.NoError(t, err)
+				time.Sleep(time.Minute)
 
-			f.Names(0, epoch).Now()
-			time.Sleep(2 * time.Second)
-			require.NoError(t, lease.Err())
+				f.Names(0, epoch).Now()
+				time.Sleep(2 * time.Second)
+				require.NoError(t, lease.Err())
 
-			second, err := l.TryAcquire(t.Context(), "y")
-			require.NoError(t, err)
-			require.NoError(t, second.Release(t.Context()))
-			synctest.Wait()
-			third, err := locktest.OverGroup(t, f).TryAcquire(t.Context(), "y")
-			require.NoError(t, err, "a new process")
-			require.NoError(t, third.Release(t.Context()))
-			require.NoError(t, lease.Release(t.Context()))
+				second, err := l.TryAcquire(t.Context(), "y")
+				require.NoError(t, err)
+				require.NoError(t, second.Release(t.Context()))
+				synctest.Wait()
+				third, err := locktest.OverGroup(t, f).TryAcquire(t.Context(), "y")
+				require.NoError(t, err, "a new process")
+				require.NoError(t, third.Release(t.Context()))
+				require.NoError(t, lease.Release(t.Context()))
+			})
 		})
 	}
 }
@@ -237,43 +239,45 @@ func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
-			all := newDuos(n)
-			a, b := all.client(t), all.client(t)
-			require.NoError(t, a.Init(t.Context()))
-			stale := all[0].copied()
-			lease, err := a.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-
-			all[0].failover(stale)
-			began := time.Now()
-			quarantine := locktest.NodesOf(a).Voters[0].Quarantine()
-			for time.Since(began) < quarantine-time.Second {
-				_, err = b.TryAcquire(t.Context(), "x")
-				if n == 1 {
-					require.ErrorIs(t, err, redlock.ErrQuarantined)
-				} else {
-					require.ErrorIs(t, err, redlock.ErrHeld)
-				}
-				time.Sleep(200 * time.Millisecond)
-			}
-
-			if n == 1 {
-				lost, ok := errtype.As[*redlock.LostError](lease.Err())
-				require.True(t, ok)
-				require.Equal(t, redlock.LostTaken, lost.Reason)
-				require.Less(t, lost.Until.Sub(began), 10*time.Second)
-				next, err := b.Acquire(t.Context(), "x")
+		t.Run(fmt.Sprint("groups=", n), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				all := newDuos(n)
+				a, b := all.client(t), all.client(t)
+				require.NoError(t, a.Init(t.Context()))
+				stale := all[0].copied()
+				lease, err := a.Acquire(t.Context(), "x")
 				require.NoError(t, err)
-				require.NoError(t, next.Release(t.Context()))
-				return
-			}
 
-			time.Sleep(time.Minute)
-			_, err = b.TryAcquire(t.Context(), "x")
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			require.NoError(t, lease.Err(), "the holder keeps it")
-			require.NoError(t, lease.Release(t.Context()))
+				all[0].failover(stale)
+				began := time.Now()
+				quarantine := locktest.NodesOf(a).Voters[0].Quarantine()
+				for time.Since(began) < quarantine-time.Second {
+					_, err = b.TryAcquire(t.Context(), "x")
+					if n == 1 {
+						require.ErrorIs(t, err, redlock.ErrQuarantined)
+					} else {
+						require.ErrorIs(t, err, redlock.ErrHeld)
+					}
+					time.Sleep(200 * time.Millisecond)
+				}
+
+				if n == 1 {
+					lost, ok := errtype.As[*redlock.LostError](lease.Err())
+					require.True(t, ok)
+					require.Equal(t, redlock.LostTaken, lost.Reason)
+					require.Less(t, lost.Until.Sub(began), 10*time.Second)
+					next, err := b.Acquire(t.Context(), "x")
+					require.NoError(t, err)
+					require.NoError(t, next.Release(t.Context()))
+					return
+				}
+
+				time.Sleep(time.Minute)
+				_, err = b.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrHeld)
+				require.NoError(t, lease.Err(), "the holder keeps it")
+				require.NoError(t, lease.Release(t.Context()))
+			})
 		})
 	}
 }
@@ -311,31 +315,33 @@ func TestSentinel_ClientsOfGroupAndMasterExcludeEachOther(t *testing.T) {
 func TestASwitchWithoutALostConnection_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
-			all := newDuos(n)
-			var missed atomic.Int32
-			l := all.client(t, redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
-				if e.Err != nil {
-					missed.Add(1)
+		t.Run(fmt.Sprint("groups=", n), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				all := newDuos(n)
+				var missed atomic.Int32
+				l := all.client(t, redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
+					if e.Err != nil {
+						missed.Add(1)
+					}
+				}}))
+
+				require.NoError(t, l.Init(t.Context()))
+				lease, err := l.Acquire(t.Context(), "x")
+				require.NoError(t, err)
+
+				for _, p := range all {
+					time.Sleep(30 * time.Second)
+					missed.Store(0)
+					p.failover(p.copied())
+					time.Sleep(30 * time.Second)
+					require.NoError(t, lease.Err())
+					require.LessOrEqual(t, missed.Load(), int32(1))
+					token, _, _ := p.Mems[p.master].Get("lock:x")
+					require.Equal(t, lease.Token(), token)
 				}
-			}}))
 
-			require.NoError(t, l.Init(t.Context()))
-			lease, err := l.Acquire(t.Context(), "x")
-			require.NoError(t, err)
-
-			for _, p := range all {
-				time.Sleep(30 * time.Second)
-				missed.Store(0)
-				p.failover(p.copied())
-				time.Sleep(30 * time.Second)
-				require.NoError(t, lease.Err())
-				require.LessOrEqual(t, missed.Load(), int32(1), "of %d groups", n)
-				token, _, _ := p.Mems[p.master].Get("lock:x")
-				require.Equal(t, lease.Token(), token)
-			}
-
-			require.NoError(t, lease.Release(t.Context()))
+				require.NoError(t, lease.Release(t.Context()))
+			})
 		})
 	}
 }
@@ -401,27 +407,34 @@ func TestCheck_AdvisesWhenNoMasterIsFound(t *testing.T) {
 		{"one is left", "1 of its 3 sentinels answered, and 2 must agree on the master (10.0.0.2:6379, 10.0.0.3:6379: connection refused) -> start the others"},
 		{"two that differ", "they name different masters: 10.0.0.1:6379, 10.0.0.2:6379 -> wait"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1, 0)
-			if c.sentinels == "two that differ" {
-				f.Names(1, 2, 1)
-			}
-			r := locktest.OverGroup(t, f).Check(t.Context())[0]
-			require.Contains(t, found(r, redlock.Problem), c.says)
+		t.Run("sentinels: "+c.sentinels, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1, 0)
+				if c.sentinels == "two that differ" {
+					f.Names(1, 2, 1)
+				}
+				r := locktest.OverGroup(t, f).Check(t.Context())[0]
+				require.Contains(t, found(r, redlock.Problem), c.says)
+			})
 		})
 	}
-	synctest.Test(t, func(t *testing.T) {
-		f := locktest.NewFakeCluster(3, 3)
-		f.Mems[1].Kill()
-		f.Mems[2].Kill()
-		r := locktest.OverFake(t, f.Votes(3)).Check(t.Context())[0]
-		require.Contains(t, found(r, redlock.Problem), "1 of the Cluster's 3 masters answered")
-		require.Contains(t, found(r, redlock.Problem), "-> start the others")
+
+	t.Run("a Cluster with one master left", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFakeCluster(3, 3)
+			f.Mems[1].Kill()
+			f.Mems[2].Kill()
+			r := locktest.OverFake(t, f.Votes(3)).Check(t.Context())[0]
+			require.Contains(t, found(r, redlock.Problem), "1 of the Cluster's 3 masters answered")
+			require.Contains(t, found(r, redlock.Problem), "-> start the others")
+		})
 	})
 
-	alone := redistest.Start(t, 1, redisproc.Options{Args: []string{"--cluster-enabled", "yes"}})[0]
-	r := locktest.OverRealGroup(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{alone.Addr()}}, 1), redlock.WithNodeTimeout(5*time.Second)).Check(t.Context())[0]
-	require.Contains(t, found(r, redlock.Problem), "the Cluster has no slots yet -> join its nodes with redis-cli --cluster create")
+	t.Run("a Cluster without slots", func(t *testing.T) {
+		alone := redistest.Start(t, 1, redisproc.Options{Args: []string{"--cluster-enabled", "yes"}})[0]
+		r := locktest.OverRealGroup(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{alone.Addr()}}, 1), redlock.WithNodeTimeout(5*time.Second)).Check(t.Context())[0]
+		require.Contains(t, found(r, redlock.Problem), "the Cluster has no slots yet -> join its nodes with redis-cli --cluster create")
+	})
 }
 
 // newsGroup is a group of which one sentinel is silent, and the others tell of switches.

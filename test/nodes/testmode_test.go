@@ -77,20 +77,20 @@ func TestTestModeOnAThrowAwayServer(t *testing.T) {
 	locksAtOnce(t, over(redlock.WithUnsafeTestMode(), redlock.WithBestEffort(), redlock.WithMaxTTL(2*time.Minute)), redlock.WithTTL(2*time.Minute))
 
 	var last redlock.Fence
-	for _, forget := range []func() error{
+	for i, forget := range []func() error{
 		func() error { return admin.FlushDB(t.Context()).Err() },
 		func() error { return admin.FlushAll(t.Context()).Err() },
 		func() error { return admin.ScriptFlush(t.Context()).Err() },
 		func() error { return server.Restart(t.Context(), true) },
 	} {
-		require.NoError(t, forget())
+		require.NoError(t, forget(), "step %d", i)
 		lease, err := l.TryAcquire(t.Context(), "job", redlock.WithFencing())
-		require.NoError(t, err)
-		require.Greater(t, lease.Fence(), last)
+		require.NoError(t, err, "step %d", i)
+		require.Greater(t, lease.Fence(), last, "step %d", i)
 		last = lease.Fence()
 		_, err = over(redlock.WithUnsafeTestMode(), redlock.WithMaxTTL(time.Second)).TryAcquire(t.Context(), "job")
-		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.NoError(t, lease.Release(t.Context()))
+		require.ErrorIs(t, err, redlock.ErrHeld, "step %d", i)
+		require.NoError(t, lease.Release(t.Context()), "step %d", i)
 	}
 }
 

@@ -79,21 +79,23 @@ func TestUniversalOnACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for _, masters := range []int{1, 3} {
-		c := locktest.StartCluster(t, masters, 1)
-		first := c.Masters[0].Addr()
-		var lists [][]redlock.Node
-		for _, opt := range []redis.UniversalOptions{
-			{Addrs: []string{first}, IsClusterMode: true, ReadOnly: true},
-			{Addrs: []string{c.Masters[masters-1].Addr(), first}, RouteByLatency: true},
-			{Addrs: []string{first}, IsClusterMode: true, RouteRandomly: true, DB: 3}, // which go-redis ignores there
-		} {
-			client := universalClient(t, opt)
-			lists = append(lists, redlock.UniversalOptions(&opt), redlock.Universal(client), redlock.Universal(ownStore{client}))
-			own, ok := client.(*redis.ClusterClient)
-			require.True(t, ok && own.Options().ReadOnly, "the service keeps its routing")
-		}
+		t.Run(fmt.Sprint("masters=", masters), func(t *testing.T) {
+			c := locktest.StartCluster(t, masters, 1)
+			first := c.Masters[0].Addr()
+			var lists [][]redlock.Node
+			for _, opt := range []redis.UniversalOptions{
+				{Addrs: []string{first}, IsClusterMode: true, ReadOnly: true},
+				{Addrs: []string{c.Masters[masters-1].Addr(), first}, RouteByLatency: true},
+				{Addrs: []string{first}, IsClusterMode: true, RouteRandomly: true, DB: 3}, // which go-redis ignores there
+			} {
+				client := universalClient(t, opt)
+				lists = append(lists, redlock.UniversalOptions(&opt), redlock.Universal(client), redlock.Universal(ownStore{client}))
+				own, ok := client.(*redis.ClusterClient)
+				require.True(t, ok && own.Options().ReadOnly, "the service keeps its routing")
+			}
 
-		sharesLocks(t, "redis+cluster://"+first, lists...)
+			sharesLocks(t, "redis+cluster://"+first, lists...)
+		})
 	}
 }
 
