@@ -167,7 +167,7 @@ func TestClusterWithBestEffort_RedialsAMemberThatRedirects(t *testing.T) {
 		network := behindSeedName(f)
 		network.Lead(locktest.FakeAddr(2), f, 1)
 		h := newAlertedHost(t, network.Votes(3, seedName), redlock.WithBestEffort())
-		require.Error(t, h.Health(t.Context()).Nodes[2].Err)
+		require.ErrorContains(t, h.Health(t.Context()).Nodes[2].Err, "the slot has another owner now")
 
 		network.Lead(locktest.FakeAddr(2), f, 2)
 		time.Sleep(node.ConfirmationTTL)
@@ -420,14 +420,17 @@ func TestPlainAddress_IsProbedWhileCallsFail(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(*testing.T, *memnode.Node)
 		call    func(*testing.T, *alertedHost) error
+		says    string
 	}{
-		"a try":                  {sealOtherwise, try},
-		"a try on a full server": {fill, try},
-		"Health":                 {sealOtherwise, func(t *testing.T, h *alertedHost) error { return h.Health(t.Context()).Err() }},
+		"a try":                  {sealOtherwise, try, "give this client WithCacheMode()"},
+		"a try on a full server": {fill, try, "OOM command not allowed"},
+		"Health": {sealOtherwise, func(t *testing.T, h *alertedHost) error {
+			return h.Health(t.Context()).Err()
+		}, "give this client WithCacheMode()"},
 		"Inspect": {sealOtherwise, func(t *testing.T, h *alertedHost) error {
 			_, err := h.Inspect(t.Context(), "x")
 			return err
-		}},
+		}, "give this client WithCacheMode()"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -437,7 +440,7 @@ func TestPlainAddress_IsProbedWhileCallsFail(t *testing.T) {
 				p.One.Lead(stranger)
 				h := newAlertedHost(t, []redlock.Node{redlock.NodeOver(p.One)})
 				for range 60 {
-					require.Error(t, c.call(t, h))
+					require.ErrorContains(t, c.call(t, h), c.says)
 					time.Sleep(time.Second)
 				}
 

@@ -316,7 +316,7 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 			}
 			return next(calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithListVersion(1))
-		require.ErrorContains(t, silent.Reconfigure(t.Context(), c.from), "OOM", "a silent node does not hide a refusal")
+		require.ErrorContains(t, silent.Reconfigure(t.Context(), c.from), "OOM command not allowed", "a silent node does not hide a refusal")
 
 		now, err := c.change(t)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -487,7 +487,7 @@ func TestUnderTheEmptyPrefixOnlyARecordShowsATicket(t *testing.T) {
 			mems[0].Put(fmt.Sprint("session:", i), "01900000-0000-7000-8000-000000000000", time.Hour)
 		}
 		was, cached := locktest.OverMem(t, mems, bare, locktest.NoLog), locktest.OverMem(t, mems, bare, locktest.NoLog, redlock.WithCacheMode())
-		require.ErrorContains(t, was.Init(t.Context()), "InitForce")
+		require.ErrorContains(t, was.Init(t.Context()), "if they are not locks of this library, use Locker.InitForce")
 		require.NoError(t, was.InitForce(t.Context()))
 		_, token := ticketFor(t, was, "x", time.Hour)
 		err := cached.Reseal(t.Context())

@@ -46,7 +46,8 @@ func TestReconfigureMovesADeployment(t *testing.T) {
 		synctest.Wait()
 		_, err = was.TryAcquire(t.Context(), "y")
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "list")
+		// The error names a node that has left the list or the one that has stayed, whichever answered first.
+		require.Regexp(t, "the node was retired from its list|it has list version 1, but this client has list version 0", err)
 
 		second, err := now.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -147,12 +148,13 @@ func TestReconfigureRefuses(t *testing.T) {
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), from), "nothing to move")
 
 		require.NoError(t, was.Init(t.Context()))
-		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from), "use 4")
+		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from),
+			"otherwise use 4, and give it")
 
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).Init(t.Context()))
 		err := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 4).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig, "a node of somebody else")
-		require.ErrorContains(t, err, "mem5")
+		require.ErrorContains(t, err, "node mem5: is new to the list, but has a seal of its own")
 
 		require.ErrorIs(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), append(from[:2:2], from[0])), redlock.ErrConfig, "listed twice")
 		_, err = redlock.New(from, redlock.WithListVersion(-1))
@@ -173,8 +175,8 @@ func TestRetire(t *testing.T) {
 		}
 		_, err := was.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "mem0")
-		require.ErrorContains(t, err, "retired")
+		require.ErrorContains(t, err, "node mem0: is sealed for another setting")
+		require.ErrorContains(t, err, "the node was retired from its list")
 
 		time.Sleep(10 * time.Millisecond) // what it had set is deleted
 		now := locktest.OverList(t, locktest.ListOf(mems, []int{1, 2, 3}), 0)
@@ -218,7 +220,7 @@ func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
 
 		err := locktest.OverList(t, locktest.ListOf(mems, newList), 1).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig)
-		require.ErrorContains(t, err, "the same server")
+		require.ErrorContains(t, err, "is the same server as mem2, under another address")
 		require.Zero(t, sealedAs(mems, seal.Moving))
 	})
 }

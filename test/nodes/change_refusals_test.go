@@ -25,6 +25,13 @@ type refusal struct {
 	version int
 }
 
+// requireCutShort claims that a command has begun to write, and has stopped where the fleet cut it.
+func requireCutShort(t *testing.T, err error) {
+	t.Helper()
+	require.ErrorContains(t, err, "is not complete, and must be repeated")
+	require.ErrorContains(t, err, "OOM command not allowed")
+}
+
 var refusals = map[string]refusal{
 	"a second operator moves the list elsewhere": {moved("012", "345", 1), move("012", "678", 1), `"mem3,mem4,mem5", list version 1. Do not give this command's list`, move("345", "678", 2), "678", 2},
 	"and takes the next version":                 {moved("012", "345", 1), move("012", "678", 2), "nothing to move", move("345", "678", 2), "678", 2},
@@ -58,7 +65,7 @@ var refusals = map[string]refusal{
 	},
 	"a move is repeated after another has overtaken it": {
 		func(t *testing.T, f *fleet) {
-			require.Error(t, f.Cut(locktest.Commit, "012").Move("012", "678", 2))
+			requireCutShort(t, f.Cut(locktest.Commit, "012").Move("012", "678", 2))
 			require.NoError(t, f.Undo("012", "345", 0))
 			moved("012", "345", 1)(t, f)
 		},
@@ -70,17 +77,17 @@ var refusals = map[string]refusal{
 	"a move is repeated during the next one": {
 		func(t *testing.T, f *fleet) {
 			moved("012", "345", 1)(t, f)
-			require.Error(t, f.Cut(locktest.Close, "45").Reseal("345", 1))
+			requireCutShort(t, f.Cut(locktest.Close, "45").Reseal("345", 1))
 		},
-		move("012", "345", 1), "use 2", reseal("345", 1), "345", 1,
+		move("012", "345", 1), "otherwise use 2, and give it", reseal("345", 1), "345", 1,
 	},
 	"a repeat with another old list": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Close, "4").Move("012", "01234", 1)) },
+		func(t *testing.T, f *fleet) { requireCutShort(t, f.Cut(locktest.Close, "4").Move("012", "01234", 1)) },
 		move("678", "01234", 1), `which is "mem0,mem1,mem2"`, move("012", "01234", 1), "01234", 1,
 	},
 	"a repeat without the old list": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "4").Move("012", "01234", 1)) },
-		move("", "01234", 1), "is empty", move("012", "01234", 1), "01234", 1,
+		func(t *testing.T, f *fleet) { requireCutShort(t, f.Cut(locktest.Commit, "4").Move("012", "01234", 1)) },
+		move("", "01234", 1), "old list: is empty", move("012", "01234", 1), "01234", 1,
 	},
 	"Reseal after all nodes were retired by mistake": {retired("012"), reseal("012", 0), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
 	"a move after all nodes were retired by mistake": {retired("012"), move("012", "012", 1), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
@@ -95,7 +102,8 @@ var refusals = map[string]refusal{
 		retireAnd("0", func(f *fleet) error { return errors.Join(unseal("345")(f), f.Reseal("345", 0)) }), "345", 0,
 	},
 	"most of the new list dies during a move of an older version": {
-		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "are too many", undo("012", "345", 0), "012", 0,
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") },
+		func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "gone nodes 2 of 3: are too many", undo("012", "345", 0), "012", 0,
 	},
 	"most of the new list dies after the commit": {
 		cutMove(locktest.Open, "345"), func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "does not reach a majority",
@@ -111,11 +119,13 @@ var refusals = map[string]refusal{
 	},
 	"another move after one that was opened": {cutMove(locktest.Open, "5"), move("012", "678", 1), `does not reach a majority of "mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
 	"an undo with another list":              {cutMove(locktest.Open, "5"), undo("012", "678", 0), `"mem3,mem4,mem5"`, move("012", "345", 1), "345", 1},
-	"an undo with another version":           {cutMove(locktest.Commit, "0"), undo("012", "345", 1), "which is 0", undo("012", "345", 0), "012", 0},
+	"an undo with another version": {
+		cutMove(locktest.Commit, "0"), undo("012", "345", 1), "is not the old list's, which is 0", undo("012", "345", 0), "012", 0,
+	},
 	"an undo with other settings": {
 		cutMove(locktest.Commit, "0"), func(f *fleet) error {
 			return f.Client("012", 0, redlock.WithMaxTTL(2*time.Second)).UndoReconfigure(context.Background(), f.Nodes("345"))
-		}, "its settings", undo("012", "345", 0), "012", 0,
+		}, "an undo needs the old list, and its settings", undo("012", "345", 0), "012", 0,
 	},
 	"an undo with the list of somebody else": {
 		func(t *testing.T, f *fleet) {
@@ -140,13 +150,14 @@ var refusals = map[string]refusal{
 		move("345", "678", 2), "nothing to move", move("012", "678", 2), "678", 2,
 	},
 	"a lower version than that of the unfinished move": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "0").Move("012", "345", 2)) }, move("012", "345", 1), "begun and not finished", move("012", "345", 2), "345", 2,
+		func(t *testing.T, f *fleet) { requireCutShort(t, f.Cut(locktest.Commit, "0").Move("012", "345", 2)) },
+		move("012", "345", 1), "begun and not finished", move("012", "345", 2), "345", 2,
 	},
 	"the old version after an undo was begun": {
 		func(t *testing.T, f *fleet) {
 			cutMove(locktest.Commit, "0")(t, f)
-			require.Error(t, f.Cut(locktest.Commit, "5").Undo("012", "345", 0))
-		}, move("012", "345", 0), "use 1", move("012", "345", 1), "345", 1,
+			requireCutShort(t, f.Cut(locktest.Commit, "5").Undo("012", "345", 0))
+		}, move("012", "345", 0), "otherwise use 1, and give it", move("012", "345", 1), "345", 1,
 	},
 	"the new servers had Init": {
 		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).Init(t.Context())) },
@@ -174,15 +185,19 @@ var refusals = map[string]refusal{
 		func(_ *testing.T, f *fleet) { f.Mems[1].Kill(); f.Mems[2].Kill() },
 		func(f *fleet) error { return f.Move("012", "345", 1, f.Nodes("12")...) }, "start over", retireAnd("0", reseal("345", 0)), "345", 0,
 	},
-	"Reseal to one node":       {nil, reseal("0", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "0", 1), "0", 1},
-	"Reseal to a majority":     {nil, reseal("01", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "01", 1), "01", 1},
-	"Reseal to other nodes":    {nil, reseal("034", 0), "only 1 of this command's nodes", move("012", "034", 1), "034", 1},
-	"Reseal to a new version":  {nil, reseal("012", 1), "only a move raises it", move("012", "012", 1), "012", 1},
-	"Reseal of an old version": {moved("012", "012", 1), reseal("012", 0), "out of date", reseal("012", 1), "012", 1},
-	"Reseal of retired nodes":  {moved("012", "345", 1), reseal("012", 1), "was retired", move("345", "012", 2), "012", 2},
-	"Reseal during a move":     {cutMove(locktest.Commit, "0"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
+	"Reseal to one node":      {nil, reseal("0", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "0", 1), "0", 1},
+	"Reseal to a majority":    {nil, reseal("01", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "01", 1), "01", 1},
+	"Reseal to other nodes":   {nil, reseal("034", 0), "only 1 of this command's nodes", move("012", "034", 1), "034", 1},
+	"Reseal to a new version": {nil, reseal("012", 1), "only a move raises it", move("012", "012", 1), "012", 1},
+	"Reseal of an old version": {
+		moved("012", "012", 1), reseal("012", 0),
+		"list version 1, and this command has 0, so it is out of date", reseal("012", 1), "012", 1,
+	},
+	"Reseal of retired nodes": {moved("012", "345", 1), reseal("012", 1), "mem0: was retired from its list", move("345", "012", 2), "012", 2},
+	"Reseal during a move":    {cutMove(locktest.Commit, "0"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
 	"Reseal to fewer nodes after one that was cut": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) }, reseal("01", 0), "the fewer nodes", reseal("012", 0), "012", 0,
+		func(t *testing.T, f *fleet) { requireCutShort(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) },
+		reseal("01", 0), "the fewer nodes", reseal("012", 0), "012", 0,
 	},
 	"the seal of a newer version": {
 		func(_ *testing.T, f *fleet) { f.Mems[3].Put(backend.SealPrefix+"lock:", "v9|?", 0) }, move("012", "345", 1), "a newer version wrote it", move("012", "456", 1), "456", 1,
@@ -191,7 +206,7 @@ var refusals = map[string]refusal{
 		func(_ *testing.T, f *fleet) {
 			leaveSeals(f, "012", "retired", "3@1")
 			leaveSeals(f, "345", "strict", "3@1")
-		}, move("012", "678", 1), "finished move", nil, "345", 1,
+		}, move("012", "678", 1), "was retired by a finished move to list version 1", nil, "345", 1,
 	},
 	"an older version is moving it elsewhere": {
 		func(_ *testing.T, f *fleet) {

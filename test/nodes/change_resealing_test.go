@@ -145,7 +145,7 @@ func TestAChangeGivesUpOnASealThatComesAndGoes(t *testing.T) {
 			return nil
 		}
 
-		require.ErrorContains(t, f.Reseal("0", 0), "try again")
+		require.Regexp(t, "reseal has written nothing: mem0: reseal: it has lost its seal.*; then try again$", f.Reseal("0", 0))
 	})
 }
 

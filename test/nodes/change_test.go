@@ -381,7 +381,8 @@ func TestAShardIsResealedWholeOrNotAtAll(t *testing.T) {
 		require.NoError(t, f.Client("345", 0).Init(t.Context()))
 		ticketFor(t, f.Client("012", 0), "x", time.Hour)
 		before, longer := f.Seals(), redlock.WithMaxTTL(2*time.Second)
-		require.ErrorContains(t, redlock.Shard(f.Client("012", 0, longer), f.Client("345", 0, longer)).Reseal(t.Context()), "a ticket")
+		require.ErrorContains(t, redlock.Shard(f.Client("012", 0, longer), f.Client("345", 0, longer)).Reseal(t.Context()),
+			`a ticket for the lock "x": is valid until`)
 		require.Equal(t, before, f.Seals())
 	})
 }
@@ -519,7 +520,7 @@ func TestAChangeNeedsTheKeysOfEveryOldNode(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		before := f.Seals()
 		f.Mems[1].Refuse(backend.Keys, errors.New("ERR unknown command 'scan'"))
-		require.ErrorContains(t, f.Move("012", "345", 1), "mem1: scan")
+		require.ErrorContains(t, f.Move("012", "345", 1), "mem1: scan: refused ERR unknown command 'scan'")
 		require.Equal(t, before, f.Seals())
 	})
 }
@@ -546,7 +547,7 @@ func TestACopyGivesUpOnARecordThatKeepsChanging(t *testing.T) {
 			}
 			return next(calls, replies)
 		}, redlock.WithListVersion(1))
-		require.ErrorContains(t, l.Reconfigure(t.Context(), f.Nodes("012")), "keeps changing")
+		require.ErrorContains(t, l.Reconfigure(t.Context(), f.Nodes("012")), "keeps changing while the nodes are closed")
 	})
 }
 
@@ -589,7 +590,8 @@ func TestAResealIsRepeatedAfterAReplacement(t *testing.T) {
 		f.Mems[2].Kill()
 		require.True(t, f.Grants("013", 0))
 
-		require.ErrorContains(t, f.Cut(locktest.Close, "0").Reseal("013", 0, redlock.WithMaxTTL(2*time.Second)), "to go back")
+		require.ErrorContains(t, f.Cut(locktest.Close, "0").Reseal("013", 0, redlock.WithMaxTTL(2*time.Second)),
+			"to go back, run it with the old nodes and settings")
 		require.NoError(t, f.Reseal("013", 0))
 		require.True(t, f.Grants("013", 0))
 	})

@@ -196,15 +196,15 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 		require.NoError(t, h.Err(), "a majority is left")
 		require.Equal(t, 2, h.Voting())
 		require.Equal(t, "mem0", h.Nodes[0].Node)
-		require.Error(t, h.Nodes[0].Err)
+		require.EqualError(t, h.Nodes[0].Err, "dial mem0: connection refused")
 
 		mems[1].Hang()
 		began := time.Now()
 		err := l.Health(t.Context()).Err()
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "redlock: no quorum (2 of 3 needed; 1 granted")
-		require.ErrorContains(t, err, "mem0")
-		require.ErrorContains(t, err, "mem1")
+		require.ErrorContains(t, err, "mem0: health: dial mem0: connection refused")
+		require.ErrorContains(t, err, "mem1: health: i/o timeout")
 		require.NotContains(t, err.Error(), "mem2")
 		require.LessOrEqual(t, time.Since(began), 2*locktest.NodeTimeoutOf(l))
 
@@ -260,7 +260,7 @@ func TestHealthAloneEndsTheQuarantine(t *testing.T) {
 		l := locktest.OverMem(t, locktest.MemNodes(3), locktest.NoLog)
 		err := l.Health(t.Context()).Err()
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "quarantine")
+		require.ErrorContains(t, err, "health: quarantined for another 12.1s: it showed no seal")
 
 		time.Sleep(time.Second)
 		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrQuarantined)

@@ -100,8 +100,11 @@ func reachesAllMasters(t *testing.T, opt *redis.ClusterOptions) {
 }
 
 func TestANewClientThatFailsIsNamed(t *testing.T) {
-	for want, takes := range map[string]time.Duration{"returned nil": 0, "has not returned": time.Hour} {
-		t.Run(want, func(t *testing.T) {
+	for want, takes := range map[string]time.Duration{
+		"NewClient: returned nil":                             0,
+		"NewClient failed: i/o timeout); it has not returned": time.Hour,
+	} {
+		t.Run("it takes "+takes.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				l := locktest.OverFake(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{"a.invalid:1"}, NewClient: func(*redis.Options) *redis.Client {
@@ -110,7 +113,6 @@ func TestANewClientThatFailsIsNamed(t *testing.T) {
 				}}, 1), locktest.NoLog)
 
 				err := l.Init(t.Context())
-				require.ErrorContains(t, err, "NewClient")
 				require.ErrorContains(t, err, want)
 				require.NoError(t, l.Close())
 				require.Less(t, time.Since(began), time.Minute)

@@ -271,7 +271,7 @@ func TestIdleLocker_DoesNotSealForItsWriteTests(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
 		mems[0].Refuse(backend.Try, errors.New("OOM command not allowed"))
-		require.ErrorContains(t, l.Health(t.Context()).Err(), "OOM")
+		require.ErrorContains(t, l.Health(t.Context()).Err(), "mem0: health: OOM command not allowed")
 		time.Sleep(time.Minute + 500*time.Millisecond)
 
 		mems[0].Forget()

@@ -51,18 +51,18 @@ func TestParseClusterRefuses(t *testing.T) {
 	for url, rule := range map[string]string{
 		"redis+cluster://":                          "no host",
 		"redis+cluster://h1,":                       "no host",
-		"redis+cluster://h1,h1:6379":                "twice",
-		"redis+cluster://h1?votes=0":                "1 to",
-		"redis+cluster://h1?votes=65":               "1 to",
+		"redis+cluster://h1,h1:6379":                "names a host twice",
+		"redis+cluster://h1?votes=0":                "votes must be from 1 to 64",
+		"redis+cluster://h1?votes=65":               "votes must be from 1 to 64",
 		"redis+cluster://h1?votes=-3":               "votes must be a number",
 		"redis+cluster://h1?votes=secret":           "votes must be a number",
-		"redis+cluster://h1?votes=3&votes=3":        "twice",
-		"redis+cluster://h1/2":                      "database",
-		"redis+cluster://h1?ca_file=secret":         "votes=3",
+		"redis+cluster://h1?votes=3&votes=3":        "has a parameter twice",
+		"redis+cluster://h1/2":                      "a Cluster has only database 0",
+		"redis+cluster://h1?ca_file=secret":         "unknown parameter; a Cluster takes votes=3",
 		"rediss+cluster://h1?secret=1":              "unknown parameter",
 		"redis+cluster://u:secret@h1:port":          "not an address",
 		"redis+cluster://u:secret@h1,u:secret@h2:1": "not an address",
-		"redis+cluster://u:secret@h1:70000,h2":      "port",
+		"redis+cluster://u:secret@h1:70000,h2":      "has a port that is not in 1-65535",
 	} {
 		_, err := redlock.ParseNodes(url)
 		require.ErrorIs(t, err, redlock.ErrConfig, url)

@@ -173,7 +173,7 @@ func TestScanDoesNotWaitForANodeThatIsDown(t *testing.T) {
 		require.Less(t, time.Since(began), nodeset.RetryFor)
 		require.NoError(t, failed[0])
 		require.ErrorIs(t, failed[1], syscall.ECONNREFUSED)
-		require.ErrorContains(t, failed[2], "no answer")
+		require.ErrorContains(t, failed[2], "no answer within the node timeout")
 	})
 }
 
@@ -288,7 +288,7 @@ func TestScanOfACluster(t *testing.T) {
 		f.Mems[3].Refuse(backend.Keys, errors.New("BUSY"))
 		_, failed = scanned(t.Context(), t, l, "k*")
 		require.NoError(t, errors.Join(failed[:2]...))
-		require.ErrorContains(t, failed[2], "BUSY")
+		require.EqualError(t, failed[2], "BUSY")
 		f.Mems[3].Refuse(backend.Keys, nil)
 
 		for i := range 1500 { // the scan outlasts what the Locker knows of the masters

@@ -74,7 +74,7 @@ func TestSealWorksOnAFullCache(t *testing.T) {
 
 		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 		_, err := l.Seal(t.Context(), 0)
-		require.ErrorContains(t, err, "OOM", "an old seal does not count")
+		require.ErrorContains(t, err, "mem0: seal: OOM command not allowed", "an old seal does not count")
 	})
 }
 
