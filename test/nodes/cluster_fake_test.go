@@ -262,6 +262,8 @@ func TestSlotLookup_IsATimeoutOnlyIfItWasLate(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				// A late member may still sleep over a lookup when the Locker is closed, and the bubble must outlast it.
+				t.Cleanup(func() { time.Sleep(time.Minute) })
 				f := locktest.NewFakeCluster(3, 3)
 				for i := range 3 {
 					trouble(f, i)
