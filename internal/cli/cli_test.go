@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"flag"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -45,21 +46,48 @@ func TestHelpIsGolden(t *testing.T) {
 func TestADurationNeedsItsUnit(t *testing.T) {
 	for _, args := range [][]string{{"--ttl", "300", "check"}, {"--ttl", "1700000000", "check"}, {"--max-ttl", "x", "check"}} {
 		r := call(t, nil, args...)
-		require.Equal(t, 64, r.code)
-		require.Contains(t, r.err, args[0]+`: "`+args[1]+`" is not a duration: write a number and its unit`)
+		requireUsageError(t, r, args[0]+`: "`+args[1]+`" is not a duration: write a number and its unit`)
 	}
-	require.Equal(t, 64, call(t, []string{"REDLOCK_TTL=300"}, "check").code)
+	requireUsageError(t, call(t, []string{"REDLOCK_TTL=300"}, "check"), `REDLOCK_TTL: "300" is not a duration`)
 }
 
 func TestUsage(t *testing.T) {
-	for _, args := range [][]string{{"nonsense"}, {"--nonsense"}, {"inspect"}, {"break", "x"}, {"check"}, {"demo", "--stock", "0"}, {"demo", "--buyers", "10"}, {"demo", "--self-hosted", "1"}, {"--nodes", "redis+cluster://127.0.0.1:1", "demo"}} {
-		r := call(t, nil, args...)
-		require.Equal(t, 64, r.code, "%q: %s", args, r.err)
-		require.True(t, strings.HasPrefix(r.err, "redlock: "), "%q: %s", args, r.err)
+	for _, c := range []struct{ line, says string }{
+		{"nonsense", "unexpected argument nonsense"},
+		{"--nonsense", "unknown flag --nonsense"},
+		{"inspect", `expected "<name>"`},
+		{"break x", "missing flags: --token"},
+		{"check", "no nodes; set --nodes or REDLOCK_NODES"},
+		{"demo --stock 0", "--stock 0 must be from the number of products"},
+		{"demo --buyers 10", "--buyers 10 must be at least twice the stock"},
+		{"demo --self-hosted 1", "--self-hosted 1 must be from 3 to 15"},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			requireUsageError(t, call(t, nil, strings.Fields(c.line)...), "redlock: "+c.says)
+		})
 	}
-	require.Contains(t, call(t, nil, "run", "job", "true").err, "the command to run goes after --")
-	require.Equal(t, 78, call(t, nil, "--nodes", "127.0.0.1:1", "--ttl", "1ms", "check").code)
-	require.Equal(t, 0, call(t, nil).code, "no arguments show the help")
+
+	t.Run("the demo takes no Cluster", func(t *testing.T) {
+		listener, err := net.Listen("tcp", "127.0.0.1:0") // a Cluster's address cannot be a socket
+		require.NoError(t, err)
+		defer listener.Close()
+
+		r := call(t, nil, "--nodes", "redis+cluster://"+listener.Addr().String(), "demo")
+		requireUsageError(t, r, "redlock: the demo needs independent Redis masters")
+	})
+
+	t.Run("a command without dashes gets a hint", func(t *testing.T) {
+		requireUsageError(t, call(t, nil, "run", "job", "true"), "the command to run goes after --")
+	})
+
+	t.Run("a TTL out of range is a configuration error", func(t *testing.T) {
+		r := call(t, nil, "--nodes", deadNodes(t), "--ttl", "1ms", "check")
+		require.Equal(t, said{code: exitConfig, err: "redlock: TTL 1ms: must be at least 10ms\n"}, r)
+	})
+
+	t.Run("no arguments show the help", func(t *testing.T) {
+		require.Equal(t, said{out: call(t, nil, "--help").out}, call(t, nil))
+	})
 }
 
 func TestNoSecretIsShown(t *testing.T) {
@@ -215,7 +243,7 @@ func TestACLIsPrinted(t *testing.T) {
 	r := call(t, nil, "acl", "--server-version", "7.0.15", "--prefix", "jobs:", "--user", "locks")
 	require.Equal(t, 0, r.code, r.err)
 	require.True(t, strings.HasPrefix(r.out, "ACL SETUSER locks reset on >PASSWORD resetkeys ~jobs:* "), r.out)
-	require.Equal(t, 64, call(t, nil, "acl", "--server-version", "5.0").code)
+	requireUsageError(t, call(t, nil, "acl", "--server-version", "5.0"), "Redis 5.0 has no ACLs")
 	require.Contains(t, call(t, nil, "acl", "--sentinel").out, "+sentinel|myid")
 	require.Contains(t, call(t, nil, "acl", "--cluster", "--json").out, `"rules"`)
 }

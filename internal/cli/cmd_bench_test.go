@@ -63,11 +63,16 @@ func TestBench_SelfHosted(t *testing.T) {
 
 func TestBench_RefusesBadFlagsAndDeadNodes(t *testing.T) {
 	testmain.Long(t)
-	for _, args := range [][]string{{}, {"--for", "1ms"}, {"--callers", "0"}, {"--self-hosted", "16"}} {
-		r := call(t, nil, append([]string{"bench"}, args...)...)
-		require.Equal(t, 64, r.code, "%q: %s", args, r.err)
+	for _, c := range []struct{ line, says string }{
+		{"bench", "bench needs servers to put load on"},
+		{"bench --for 1ms", "--for 1ms must be from 100ms to 1m"},
+		{"bench --callers 0", "--callers 0 must be from 1 to 10000"},
+		{"bench --self-hosted 16", "--self-hosted 16 must be from 1 to 15"},
+	} {
+		requireUsageError(t, call(t, nil, strings.Fields(c.line)...), c.says)
 	}
-	r := call(t, nil, "--nodes", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3", "bench", "--for", "100ms")
+
+	r := call(t, nil, "--nodes", deadNodes(t), "bench", "--for", "100ms")
 	require.Equal(t, 69, r.code, r.err)
 }
 

@@ -147,7 +147,8 @@ func TestRunCrashPause(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(killed), pause)
 
 	require.Equal(t, 0, call(t, f.env, "run", "--wait", "0s", "--crash-pause", pause.String(), "job", "--", "true").code, "it was released")
-	require.Equal(t, 64, call(t, f.env, "run", "--shared", "--crash-pause", pause.String(), "job", "--", "true").code)
+	requireUsageError(t, call(t, f.env, "run", "--shared", "--crash-pause", pause.String(), "job", "--", "true"),
+		"--shared and --crash-pause cannot be used together")
 }
 
 // Twenty hosts start a job one after the other, on two simulated days, while two of three servers restart empty. The

@@ -152,12 +152,12 @@ func TestRun_ExitFlagsChangeTheExitCodes(t *testing.T) {
 	require.Equal(t, 1, strings.Count(r.err, "somebody"))
 	require.Contains(t, call(t, f.env, "--json", "run", "--wait", "0s", "job", "--", "true").err, `"holder": "somebody"`)
 	require.Equal(t, 3, call(t, f.env, "run", "--wait", "0s", "--exit-held", "3", "job", "--", "true").code)
-	require.Equal(t, 64, call(t, f.env, "run", "--exit-held", "256", "job", "--", "true").code)
+	requireUsageError(t, call(t, f.env, "run", "--exit-held", "256", "job", "--", "true"), "--exit-held 256 must be from 0 to 255")
 	// Any output would make cron send mail from every host but one.
 	require.Equal(t, said{}, call(t, f.env, "run", "--wait", "0s", "--exit-held", "0", "job", "--", "true"))
 	require.Equal(t, said{code: 75}, call(t, f.env, "run", "--wait", "0s", "--quiet", "job", "--", "true"))
 	require.Contains(t, call(t, f.env, "--json", "run", "--wait", "0s", "--exit-held", "0", "job", "--", "true").err, `"kind": "held"`)
-	dead := []string{"REDLOCK_NODES=127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"}
+	dead := []string{"REDLOCK_NODES=" + deadNodes(t)}
 	require.Equal(t, 69, call(t, dead, "run", "--wait", "10ms", "job", "--", "true").code)
 	require.Equal(t, 4, call(t, dead, "run", "--wait", "10ms", "--exit-no-quorum", "4", "job", "--", "true").code)
 	require.Equal(t, 78, call(t, append(f.env, "REDLOCK_TTL=5s", "REDLOCK_MAX_TTL=5s"), "run", "job", "--", "true").code, "another max TTL than the seal's")
@@ -260,8 +260,7 @@ func TestRunShared(t *testing.T) {
 	require.Equal(t, 0, r.code, r.err)
 	require.Contains(t, r.out, "job: shared by ")
 	r = run(t, f.env, "run", "--shared", "--fair", "job", "--", "true")
-	require.Equal(t, 64, r.code)
-	require.Contains(t, r.err, "cannot be used together")
+	requireUsageError(t, r, "--shared and --fair cannot be used together")
 	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	wait()
 	require.Equal(t, 0, run(t, f.env, "run", "--wait", "0s", "job", "--", "true").code)
@@ -320,7 +319,8 @@ func TestANameMayBeginWithADash(t *testing.T) {
 	require.Equal(t, 1, r.code, r.err)
 	require.Contains(t, r.out, "-x: free")
 	for _, nameless := range [][]string{{"run", "--", "echo", "--", "x"}, {"run", "--", "--", "x"}, {"run", "--", "-x"}} {
-		require.Equal(t, 64, call(t, f.env, nameless...).code, "%q", nameless)
+		r = call(t, f.env, nameless...)
+		require.Equal(t, said{code: exitUsage, err: "redlock: expected \"<name>\"; see redlock --help\n"}, r, "%q", nameless)
 	}
 }
 

@@ -28,8 +28,8 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.out), &j))
 	require.Equal(t, "backup", j.Held[0].Name)
 	require.Nil(t, j.Grants, "one look sees no grants")
-	require.Equal(t, 64, call(t, f.env, "top", "--every", "1ms").code)
-	require.Equal(t, 64, call(t, f.env, "top", "--count=-1").code)
+	requireUsageError(t, call(t, f.env, "top", "--every", "1ms"), "--every 1ms would put too much load on the servers")
+	requireUsageError(t, call(t, f.env, "top", "--count=-1"), "--count -1 must be 1 or more")
 }
 
 // The callers of one process outweigh two processes with one caller each.

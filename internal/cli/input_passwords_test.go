@@ -17,9 +17,8 @@ import (
 
 func TestAPasswordFileThatIsNotThereIsNamed(t *testing.T) {
 	for _, name := range []string{"REDLOCK_PASSWORD_FILE", "REDLOCK_SENTINEL_PASSWORD_FILE"} {
-		r := call(t, []string{"REDLOCK_NODES=h:1", name + "=/no/such"}, "check")
-		require.Equal(t, 64, r.code)
-		require.Contains(t, r.err, name)
+		r := call(t, []string{"REDLOCK_NODES=" + deadNodes(t), name + "=/no/such"}, "check")
+		requireUsageError(t, r, name+" cannot be read: no such file or directory")
 	}
 }
 

@@ -83,7 +83,7 @@ func TestInvalidUTF8IsRefused(t *testing.T) {
 		require.Equal(t, exitUsage, r.code, "%q", args)
 		require.Contains(t, r.err, "not valid UTF-8")
 	}
-	require.Equal(t, exitUsage, call(t, []string{"REDLOCK_PREFIX=\xff"}, "check").code)
+	requireUsageError(t, call(t, []string{"REDLOCK_PREFIX=\xff"}, "check"), "REDLOCK_PREFIX is not valid UTF-8")
 }
 
 // The command and FromEnv accept and refuse the same values of each variable.

@@ -220,3 +220,10 @@ func requireUsageError(t *testing.T, r said, reason string) {
 	require.Equal(t, exitUsage, r.code, "want a refusal with %q, got: %s", reason, r.err)
 	require.Contains(t, r.err, reason)
 }
+
+// deadNodes returns a list of three sockets in the test's directory, on which nothing listens.
+func deadNodes(t *testing.T) string {
+	t.Helper()
+	socket := "unix://" + t.TempDir() + "/"
+	return socket + "a," + socket + "b," + socket + "c"
+}
