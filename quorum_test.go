@@ -164,6 +164,7 @@ func TestRoundRecast(t *testing.T) {
 			r := vote.NewRound(rules{}, n, nil)
 			r.Recast([]vote.Vote{vote.Pending, vote.Pending, vote.Pending, vote.Pending, vote.Pending}[:n])
 			got := r.Recast(seq)
+
 			count := make(map[vote.Vote]int)
 			for _, v := range seq {
 				count[v]++
@@ -175,6 +176,8 @@ func TestRoundRecast(t *testing.T) {
 			if want := (rules{}).Judge(tally); got != want {
 				t.Fatalf("%v: %v, and %v if cast", seq, got, want)
 			}
+
+			// A verdict is final, whatever the nodes say afterwards.
 			if got == vote.Undecided {
 				return
 			}

@@ -312,9 +312,11 @@ func TestLostError_SaysWhatTheNodesAnswered(t *testing.T) {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			lease := acquire(t, w.locker(redlock.WithNodeTimeout(2*time.Second)), "x", redlock.WithTTL(c.ttl))
 			synctest.Wait()
+
 			c.fault(w.mems[0])
 			c.fault(w.mems[1])
 			<-lease.Context().Done()
+
 			for i, err := range []error{
 				context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context()),
 			} {

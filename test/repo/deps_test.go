@@ -186,6 +186,7 @@ func impure(t *testing.T, name string, src any, allowed []string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var bad []string
 	add := func(at ast.Node, what string) { bad = append(bad, fset.Position(at.Pos()).String()+": "+what) }
 	for _, spec := range file.Imports {
@@ -195,6 +196,7 @@ func impure(t *testing.T, name string, src any, allowed []string) []string {
 			add(spec, "imports "+path)
 		}
 	}
+
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:

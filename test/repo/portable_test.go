@@ -131,12 +131,14 @@ func (c *typeChecker) checkPackage(t *testing.T, p *sourcePackage, known importe
 	if done := c.checked[key]; done != nil {
 		return done
 	}
+
 	config, info := types.Config{Importer: imports, IgnoreFuncBodies: true, Error: func(error) {}}, new(types.Info)
 	if !p.DepOnly {
 		config.IgnoreFuncBodies, config.GoVersion = false, "go"+p.Module.GoVersion
 		config.Error = func(err error) { c.problems = append(c.problems, goos+": "+err.Error()) }
 		info.Uses, info.FileVersions = map[*ast.Ident]types.Object{}, map[*ast.File]string{}
 	}
+
 	path, _, _ := strings.Cut(p.ImportPath, " ")
 	checked, _ := config.Check(path, c.fset, c.parse(t, p), info)
 	if p.Standard {

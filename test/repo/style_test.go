@@ -221,6 +221,7 @@ func TestStyleRules(t *testing.T) {
 		case d.IsDir() || !strings.HasSuffix(path, ".go"):
 			return nil
 		}
+
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
@@ -235,6 +236,7 @@ func TestStyleRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if files < 10 {
 		t.Errorf("only %d Go files seen: is this run in the root of the repository?", files)
 	}

@@ -45,6 +45,7 @@ func TestGroupByCause(t *testing.T) {
 		for _, g := range GroupByCause(c.reports) {
 			got = append(got, g.Names()+": "+g.Text)
 		}
+
 		require.Equal(t, c.want, got, name)
 	}
 }

@@ -260,10 +260,13 @@ func TestRepliesShowTheStateOfEachLock(t *testing.T) {
 	q.put("b", long)
 	q.granted(backend.Call{Op: backend.Acquire, Key: "c", Token: "r1", Shared: true})
 	q.enlist("d", "somebody else's set")
+
 	// Readers whose time is up, under a key that another reader has prolonged.
 	q.granted(trying("r1", "", 0))
 	q.briefly(trying("r2", "", 0))
 	q.remove("k", "shared:r1")
+
+	// A read shows each lock that is held, by its index. TTLs are cut to a second, since real time passes.
 	read := backend.Call{Op: backend.Read, LabelKey: "lk"}
 	for _, key := range []string{"a", "free", "b", "c", "d"} {
 		read.Also = append(read.Also, namesOf(key))
@@ -278,14 +281,19 @@ func TestRepliesShowTheStateOfEachLock(t *testing.T) {
 		{Index: 4, Type: backend.Readers, TTL: time.Second},
 		{Index: 5, Type: "zset", TTL: time.Second},
 	}, seen)
+
+	// A refused acquire shows the same locks.
 	read.Op = backend.Acquire
 	read.Token = "all"
 	require.Len(t, q.do(read).Seen, 4)
 	require.Equal(t, backend.Held, q.last.Code)
 	require.Equal(t, []string{"shared:r2"}, q.members("k"), "neither call writes")
+
+	// A label is read only if the call names its key.
 	read.Op = backend.Read
 	read.LabelKey = ""
 	require.Empty(t, q.do(read).Seen[0].Label)
+
 	read.TokensOnly = true
 	seen[0].Label = ""
 	seen[1].TTL = 0
@@ -295,6 +303,7 @@ func TestRepliesShowTheStateOfEachLock(t *testing.T) {
 		tokens[i].TTL = min(tokens[i].TTL, time.Second)
 	}
 	require.Equal(t, seen, tokens)
+
 	require.Equal(t, "me", q.do(backend.Call{Op: backend.Register, Key: "a", LabelKey: "la"}).Seen[0].Label)
 	require.Empty(t, q.do(entering("c.1w", 0)).Seen)
 	q.granted(trying("writer", "", 0), "a lock that a poll shows as free can be acquired")
