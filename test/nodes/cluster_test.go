@@ -359,7 +359,7 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...redlock.
 
 // Three real Clusters are one vote each. A failover of one, and the end of another, cost one vote. A planned failover while
 // a vote is missing gives no lock two holders. Leases that are held go on.
-func TestThreeClusters_KeepLeasesThroughFailoversAndAnOutage(t *testing.T) {
+func TestThreeClusters_KeepLeasesThroughFailoversAndTheLossOfOne(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	// Not parallel: a failover makes all buckets of both clients connect at once.
 	var clusters []*redisproc.Cluster

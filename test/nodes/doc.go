@@ -2,6 +2,5 @@
 // Cluster and behind an endpoint, changes of the list, access rules and older clients.
 //
 // A file has the name of its subject. One that ends in _fake plays Sentinels or a Cluster in memory, in virtual time.
-// One that ends in _real plays on real servers what the file before it plays in memory, and one that ends in _stage
-// has only the set-up of that file's tests.
+// The file NAME_real plays on real servers what NAME plays in memory, and NAME_stage has only the set-up for NAME.
 package nodes
