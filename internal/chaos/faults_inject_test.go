@@ -116,6 +116,7 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 	}
 }
 
+// A run is clean even if the node command's stop takes effect only after 2 s, or if its cont fails the first nine times.
 func TestACommandMayTakeItsTime(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	for _, script := range []string{

@@ -31,6 +31,8 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 var quarantining = []fault.Kind{fault.KillEmpty, fault.KillEverySec, fault.KillAlways, fault.KillWrongClock, fault.CommandKill, fault.FlushAll, fault.ReplicaNowhere, fault.ReplicaPeer,
 	fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.MoveSlots, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}
 
+// A default schedule is sorted, ends before the quiet part, and never has two faults on one target at once. Each fault fits its
+// node's persistence and stays within what the lock assumes of clocks.
 func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 	for seed := range uint64(300) {
 		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: testbed.Deployments()[seed%4]}.withDefaults()
@@ -73,6 +75,7 @@ func TestAMajorityLosesItsDataInEveryDefaultRun(t *testing.T) {
 	}
 }
 
+// A schedule for elections never has more than a minority of the nodes faulty at once. A node in quarantine counts as faulty.
 func TestElectionsLoseAMinorityAtATime(t *testing.T) {
 	for seed := range uint64(100) {
 		c := Config{Nodes: 3 + int(seed%5), For: 90 * time.Second, Elections: true}.withDefaults()
@@ -208,6 +211,8 @@ func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
 	}
 }
 
+// In each Beyond profile, every fault on nodes hits three of five and is of one of the profile's kinds. Each of those kinds
+// occurs.
 func TestBeyondBreaksMajorities(t *testing.T) {
 	for _, p := range Profiles()[1:] {
 		faults := Schedule(1, Config{Nodes: 5, Profile: p, For: 15 * time.Second})

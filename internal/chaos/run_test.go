@@ -122,6 +122,8 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	require.Equal(t, out.FaultCounts[fault.CommandStop], strings.Count(string(log), "stop "))
 }
 
+// A run that is cancelled amid its faults returns the cause of the cancellation.
+// TestMain checks that no goroutine is left.
 func TestACancelledRunLeavesNothingBehind(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -87,6 +87,8 @@ func TestAHolderThatWorksOrLocksAgainHasNotStoodStill(t *testing.T) {
 	require.False(t, attemptOf(fault.KillEmpty, 1, first, holdOf("a.2", 0.3, 0.4)).stoodStill(first.Lines))
 }
 
+// A violation is put down to the limits of a plain lock only after the scenario has lost the key; otherwise it is a bug. A
+// restart does not excuse redlock itself, except in best-effort mode.
 func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
 	causeOf := func(name string, c Config, violated float64) Cause {
 		c.scenario = scenarios[slices.Index(ScenarioNames(), name)]
@@ -134,6 +136,8 @@ func TestAHolderThatSignalsDoNotReachIsSeen(t *testing.T) {
 	require.False(t, attemptOf(fault.PauseClient, 15, holdOf("a.1", 0, 16)).ignoresSignal(), "it was resumed")
 }
 
+// The worst scenario among those that count decides the verdict, even if the random faults passed. A violation in a scenario
+// that does not count is ignored.
 func TestOnlyRowsThatCountDecide(t *testing.T) {
 	row := func(name string, v Verdict, counts bool) Row {
 		return Row{Name: name, Verdict: v, Counts: counts, Note: "why", run: Result{Scenario: name, Verdict: v, Profile: Assume}}

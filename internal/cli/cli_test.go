@@ -51,6 +51,7 @@ func TestADurationNeedsItsUnit(t *testing.T) {
 	requireUsageError(t, call(t, []string{"REDLOCK_TTL=300"}, "check"), `REDLOCK_TTL: "300" is not a duration`)
 }
 
+// A wrong command line is refused with a message that says what is wrong, and an empty one shows the help.
 func TestUsage(t *testing.T) {
 	for _, c := range []struct{ line, says string }{
 		{"nonsense", "unexpected argument nonsense"},
@@ -104,6 +105,7 @@ func TestNoSecretIsShown(t *testing.T) {
 	}
 }
 
+// inspect shows the holder's token and label. break ends the lease only with that token and --yes, and the holder learns of it.
 func TestInspectAndBreak(t *testing.T) {
 	f := midFleet(t)
 	l, err := redlock.New(mustNodes(t, f), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
@@ -220,6 +222,8 @@ func mustNodes(t *testing.T, f *fleet) []redlock.Node {
 	return nodes
 }
 
+// check fails on a node that lost its data and writes no seal; init then puts that node in quarantine. Another max TTL needs
+// init --replace, after which a client with the old one is refused.
 func TestCheckAndInit(t *testing.T) {
 	f := fleetOf(t, "1s", "1s")
 	r := call(t, f.env, "check")

@@ -76,6 +76,7 @@ func TestBench_RefusesBadFlagsAndDeadNodes(t *testing.T) {
 	require.Equal(t, 69, r.code, r.err)
 }
 
+// row merges the samples of all callers into a count, a rate and percentiles in microseconds, and keeps the first error.
 func TestBenchRow(t *testing.T) {
 	boom := errors.New("boom")
 	r := row([]samples{

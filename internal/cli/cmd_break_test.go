@@ -77,6 +77,8 @@ func TestBreakSaysWhatItDid(t *testing.T) {
 	}
 }
 
+// With one of three nodes down, break succeeds and names the node where the key may stay. It exits with 69 if a majority is
+// down, does not vote, or takes no writes.
 func TestBreakInAnOutage(t *testing.T) {
 	f := longFleet(t)
 	breaks := func(code int, text string) {

@@ -256,6 +256,8 @@ func TestChaosLeavesNoProcessOfAProgram(t *testing.T) {
 	}
 }
 
+// chaos --judge exits with 0 for a log that shows exclusion. It exits with 1 and says why for a file that has a violation,
+// shows nothing, or cannot be parsed.
 func TestChaosJudgesAFile(t *testing.T) {
 	for text, c := range map[string]struct {
 		code int
@@ -311,6 +313,8 @@ func TestChaosChoosesScenariosAndRandomFaults(t *testing.T) {
 	}
 }
 
+// chaos passes the user's lock settings to the program and repeats them in the replay command, which hides secrets. It ignores
+// a long REDLOCK_TTL, and says that it does not use --list-version.
 func TestChaosUsesTheUsersSettings(t *testing.T) {
 	_, cfg := chosen(t, nil, "")
 	require.Zero(t, cfg.TTL+cfg.MaxTTL)

@@ -53,6 +53,7 @@ func TestRun_DoesNotAdviseInitAfterAnEmptyRestart(t *testing.T) {
 	require.NotRegexp(t, `\binit\b|test-mode|TEST_MODE`, r.err)
 }
 
+// Unsafe test mode is refused on sealed nodes. On empty nodes the commands work at once, print a warning, and write no seal.
 func TestUnsafeTestMode(t *testing.T) {
 	f := longFleet(t)
 	leaked := call(t, append(f.env, "REDLOCK_UNSAFE_TEST_MODE=true"), "run", "job", "--", "true")

@@ -14,6 +14,7 @@ import (
 // unwrapped is what check has printed, without the line ends that its width has put in.
 func (s said) unwrapped() string { return strings.Join(strings.Fields(s.out), " ") }
 
+// checkLines prints a row for each node, then each finding once with the nodes that have it, escaped and wrapped to the width.
 func TestCheckLines(t *testing.T) {
 	common := redlock.Finding{Severity: redlock.Info, What: "it keeps no append-only file", Do: "nothing; or appendonly yes, to lose less when several restart"}
 	down := redlock.Finding{Severity: redlock.Problem, What: "it said \x1b[2J", Do: "wait"}

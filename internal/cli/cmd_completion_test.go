@@ -14,6 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// Completion offers the commands, flags or values that fit the line so far, and files only where a path or a command goes. An
+// invalid REDLOCK_TTL does not disturb it.
 func TestCompletionCandidates(t *testing.T) {
 	const files, noFiles = ":0", ":4" // how cobra's answer ends
 	for line, want := range map[string]string{

@@ -31,6 +31,7 @@ func requireExactSale(t *testing.T, r said) demoJSON {
 	return out
 }
 
+// On in-memory nodes, the demo oversells without the lock and sells exactly the stock with it, despite two faults.
 func TestDemoInMemory(t *testing.T) {
 	for seed := range 5 {
 		requireExactSale(t, call(t, nil, "--json", "demo", "--seed", strconv.Itoa(seed)))
@@ -42,6 +43,8 @@ func TestDemoInMemory(t *testing.T) {
 	require.Contains(t, r.out, "exact")
 }
 
+// On five Redis servers of its own, the demo oversells without the lock and sells exactly the stock with it, despite two
+// faults.
 func TestDemoSelfHosted(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server

@@ -111,6 +111,8 @@ func TestElect_CampaignsAgainAfterALoss(t *testing.T) {
 	f.free(t)
 }
 
+// After --max-term, elect runs the command again in a new term with a higher fencing token. SIGTERM still ends elect and frees
+// the lock.
 func TestElectMaxTerm(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)

@@ -28,6 +28,7 @@ func TestHelpCommandPrintsWhatTheFlagPrints(t *testing.T) {
 	require.Equal(t, call(t, nil, "help", "run"), call(t, nil, "run", "job", "--help", "--", "true"))
 }
 
+// help with a misspelt command is a usage error that suggests the right command.
 func TestHelpOfAMisspeltCommand(t *testing.T) {
 	r := call(t, nil, "help", "inspct")
 	require.Equal(t, exitUsage, r.code)

@@ -143,6 +143,8 @@ func TestInspectShowsEveryReader(t *testing.T) {
 	}
 }
 
+// inspect prints the label of the holder and of each waiter once, escaped. Other lines refer to "the holder" or to the waiter's
+// place.
 func TestInspectNamesEachLabelOnce(t *testing.T) {
 	now := time.Now()
 	s := redlock.Status{

@@ -199,6 +199,8 @@ func TestReconfigureEndsByASignal(t *testing.T) {
 	require.Equal(t, "redlock: reconfigure has written nothing: ended by a signal (terminated)\n", said.String())
 }
 
+// init --retire marks a node's seal as retired, and check reports it. A list that replaces the node with a new one grants locks
+// at once.
 func TestInitRetires(t *testing.T) {
 	f := longFleet(t)
 	require.Equal(t, said{0, "retired: no client counts its vote any more\n", ""}, call(t, f.env, "init", "--retire", f.addrs()[1]))

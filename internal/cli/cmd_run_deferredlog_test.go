@@ -31,6 +31,8 @@ func TestRun_PrintsNoOutageWarningIfTheJobIsSkipped(t *testing.T) {
 	require.Contains(t, failed.err, outageWarnings[1])
 }
 
+// run defers its log only if its wait is bounded and --exit-held is 0. The deferred log holds back warnings of an outage
+// until flush, and prints other warnings at once.
 func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.False(t, (&runCmd{}).shouldDeferLog(), "it may wait for ever")
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).shouldDeferLog(), "it speaks anyway")

@@ -11,6 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// run takes flock's -n and -w as limits on the wait, and with --permits it acquires a free permit, a lock such as job#1.
+// Conflicting flags and a number of permits out of range are usage errors.
 func TestFlocksFlagsAndPermits(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -58,6 +58,8 @@ func (f *fleet) ranAt(t *testing.T, name string, tick time.Time) {
 	require.NoError(t, lease.Release(t.Context()))
 }
 
+// run refuses an invalid schedule, time zone or --exit-failed, and flags that do not go together. The message names the flag or
+// variable at fault.
 func TestScheduleUsage(t *testing.T) {
 	t.Parallel()
 	for want, flags := range map[string][]string{
@@ -299,6 +301,8 @@ func TestOverdueHolder(t *testing.T) {
 	require.Equal(t, said{}, f.job(t, "true", append(cron, "--max-hold", "1h")...))
 }
 
+// A holder is overdue at the tick after its own, after the period of --once-per, or far beyond --max-hold. A holder whose start
+// time is unknown is never overdue.
 func TestWhyOverdue(t *testing.T) {
 	hourly, err := crontab.Parse("@hourly", time.UTC)
 	require.NoError(t, err)
@@ -343,6 +347,8 @@ func TestRun_PrintsASkipThatDropsARun(t *testing.T) {
 	require.Equal(t, `redlock reset --yes -- $'-it\'s\\\u202e\n'`, resetLine("-it's\\\u202e\n"))
 }
 
+// reset ends the period of --once-per, so that the job runs again, and the history notes it. It needs --yes, and changes
+// nothing while the lock is held.
 func TestReset(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)

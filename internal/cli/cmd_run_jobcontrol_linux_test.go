@@ -160,6 +160,8 @@ func TestTerminal_SuspendsAndResumesTheCommand(t *testing.T) {
 	c.sees("status-0")
 }
 
+// The lease of a job stopped with Ctrl-Z expires. After fg, run reports the loss and exits with 70, and the command does not go
+// on.
 func TestTerminalLeaseEndsWhileStopped(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
@@ -255,6 +257,7 @@ func TestTerminalWithoutAShell(t *testing.T) {
 	require.Equal(t, 130, c.cmd.ProcessState.ExitCode())
 }
 
+// A command that run starts in a pipeline can read from the terminal, and so can the other end of the pipe.
 func TestTerminalInAPipe(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)

@@ -29,6 +29,7 @@ func (f *fleet) nested(t *testing.T, variables, outer, line string) said {
 	return run(t, slices.Concat(f.env, strings.Fields(variables)), append(strings.Fields(outer), "--", "sh", "-c", line, os.Args[0])...)
 }
 
+// REDLOCK_ONCE_PER applies only to the outer run: two jobs in a row can each run a command under the same inner lock.
 func TestNestedRunInheritsNoPeriod(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -38,6 +39,8 @@ func TestNestedRunInheritsNoPeriod(t *testing.T) {
 	}
 }
 
+// A nested run with its own --once-per still inherits REDLOCK_RERUN, so it repeats a failed step but not a successful one.
+// Under elect, a nested run inherits the period too.
 func TestNestedJobsKeepTheirVariables(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

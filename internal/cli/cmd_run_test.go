@@ -247,6 +247,7 @@ func TestRunStopsTheCommandWhenTheLeaseIsLost(t *testing.T) {
 	}
 }
 
+// Two runs with --shared hold the lock at once and keep an exclusive run out. A shared command gets an empty REDLOCK_FENCE.
 func TestRunShared(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -266,6 +267,7 @@ func TestRunShared(t *testing.T) {
 	require.Equal(t, 0, run(t, f.env, "run", "--wait", "0s", "job", "--", "true").code)
 }
 
+// run stops a command that outlasts --max-hold, and exits with 70, as for a lost lease.
 func TestRunMaxHold(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, 70, run(t, longFleet(t).env, "run", "--max-hold", "100ms", "job", "--", "sleep", "100").code)

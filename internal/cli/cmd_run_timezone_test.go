@@ -84,6 +84,7 @@ func TestAGuessedZoneIsNamedWithMissedTicksAndNotWithOrdinarySkips(t *testing.T)
 	require.Equal(t, said{}, f.job(t, "echo again", cron...))
 }
 
+// hostZone reads the offset from the zone file, and the name from a link into zoneinfo. Without the file, the zone is UTC.
 func TestHostZone(t *testing.T) {
 	// The smallest zone file: a header, and one offset of an hour with the abbreviation CET.
 	const data = "TZif\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +

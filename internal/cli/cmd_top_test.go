@@ -85,6 +85,8 @@ func TestTop_KeepsPollingInAnOutage(t *testing.T) {
 	require.NotContains(t, r.out, "grants_per_second", "which nobody has counted")
 }
 
+// The rate of grants is the number of tokens per second, readers included, that the previous poll did not see. It is -1 at the
+// first poll.
 func TestTopCountsGrants(t *testing.T) {
 	at := time.Unix(1000, 0)
 	held := func(tokens ...string) (all []redlock.Status) {

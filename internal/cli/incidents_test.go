@@ -149,6 +149,8 @@ func awaitLine(t *testing.T, out *locktest.ListHost, text string) string {
 	return regexp.MustCompile(".*" + regexp.QuoteMeta(text) + ".*").FindString(out.Said())
 }
 
+// Each incident strikes the only node, a minority or a majority. top, check, run, elect, the log, the NodeDown hook and Health
+// must all name a struck node and what happened to it.
 func TestEveryToolNamesTheIncident(t *testing.T) {
 	testmain.Long(t)
 	for _, c := range incidents {

@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
+// A number without a unit is read as seconds, also with a fraction or an exponent. A duration with a unit is accepted too.
 func TestSecondsAsFlockReadsThem(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]time.Duration{

@@ -54,6 +54,8 @@ func TestInspectAndBreakAcceptEveryNameThatLsPrints(t *testing.T) {
 	}
 }
 
+// The error for a name that is not UTF-8 shows how to write it with --quoted, and that for an unclosed quote says to keep the
+// quotes.
 func TestAdviceOnQuotedNames(t *testing.T) {
 	require.Contains(t, call(t, nil, "inspect", "a\xff").err, `--quoted '"a\xff"'`)
 
@@ -86,6 +88,8 @@ func TestARawControlCharacterIsRefusedUnlessALockHasIt(t *testing.T) {
 	require.Equal(t, exitFailed, call(t, f.env, "inspect", "left\r").code, "one node's key is shown")
 }
 
+// If a lock is not held and its name looks like escaped output, inspect and break show how to write it with --quoted. Other
+// names get no hint.
 func TestAPastedNameGetsAHint(t *testing.T) {
 	f := longFleet(t)
 	for _, command := range []string{"inspect ", "break --yes --token=t "} {
@@ -100,6 +104,7 @@ func TestAPastedNameGetsAHint(t *testing.T) {
 	}
 }
 
+// With --quoted, a name that is not in double quotes is taken as it is, and ls and top still work without a name.
 func TestQuotedLeavesOtherArgumentsAlone(t *testing.T) {
 	f := longFleet(t)
 	require.Zero(t, call(t, f.env, "ls", "--quoted").code)

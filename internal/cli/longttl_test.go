@@ -14,6 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// With a REDLOCK_TTL of 30 minutes and no REDLOCK_MAX_TTL, run sets a key that lasts that long, and the other commands listed
+// succeed.
 func TestEveryCommandTakesALongTTL(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)

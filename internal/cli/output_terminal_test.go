@@ -24,6 +24,8 @@ const (
 	hostileName = "a\u202e\u2066\u2028b"
 )
 
+// lineWriter escapes control characters and invalid UTF-8, except a final line feed, and cuts the middle out of an overlong
+// line. It reports the whole input as written.
 func TestLineWriter(t *testing.T) {
 	for text, want := range map[string]string{
 		"größe 日本 \\ \ufffd\n":                   "größe 日本 \\ \ufffd\n",

@@ -77,6 +77,7 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	require.Empty(t, h)
 }
 
+// A built-in client without faults writes a history that the judge accepts, with a release for each grant, checks and renewals.
 func TestAClientRecordsWhatItDoes(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// RefuseNew refuses new connections until Heal, and existing ones keep working.
 func TestRefuseNew(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -49,6 +50,8 @@ func TestRefuseNewKeepsThePort(t *testing.T) {
 	dial(t, p)
 }
 
+// BlackholeUp drops what the client sends, even its FIN, while replies still pass. Heal resets only a connection that lost
+// data.
 func TestBlackholeUp(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -67,6 +70,7 @@ func TestBlackholeUp(t *testing.T) {
 	until(t, p, func(s Stats) bool { return s.Up.Passed == 4+4 })
 }
 
+// BlackholeDown drops what the server sends, while requests still pass. The connection stays open until Heal resets both ends.
 func TestBlackholeDown(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -86,6 +90,7 @@ func TestBlackholeDown(t *testing.T) {
 	require.Equal(t, 1, p.Stats().Resets)
 }
 
+// A held direction keeps its data back, and delivers all of it in order once that direction is no longer held.
 func TestHold(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -141,6 +146,7 @@ func fill(t *testing.T, c *net.TCPConn, full func() bool) []byte {
 	}
 }
 
+// A held direction queues no more than queueLimit bytes, and Heal still delivers everything that was sent.
 func TestHoldIsBounded(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -177,6 +183,7 @@ func TestSetWhileTheReceiverIsSlow(t *testing.T) {
 	require.True(t, bytes.Equal(sent, slices.Concat(got, rest)))
 }
 
+// A delay makes the data of its direction late, but loses and reorders nothing.
 func TestDelay(t *testing.T) {
 	const late = 60 * time.Millisecond
 	b := serve(t)
@@ -212,6 +219,7 @@ func TestDelay(t *testing.T) {
 	wants(t, client, "early")
 }
 
+// CutReplyAfter lets that many bytes of replies through on one connection, then resets the connection and clears itself.
 func TestCutReplyAfter(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -240,6 +248,8 @@ func TestCutReplyAfter(t *testing.T) {
 	wantsReset(t, other, "abc") // a connection that ends before its cut leaves the fault to the next one
 }
 
+// After a dropped reply, the connection loses all later replies too, until Heal resets it. Its requests still arrive, and
+// another connection is unaffected.
 func TestDropReplies(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -260,6 +270,7 @@ func TestDropReplies(t *testing.T) {
 	wantsReset(t, client, "")
 }
 
+// With DropThenReset, the connections that lost a reply are reset when the last of the replies is dropped, and not before.
 func TestDropRepliesThenReset(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -280,6 +291,7 @@ func TestDropRepliesThenReset(t *testing.T) {
 	require.Equal(t, 2, p.Stats().Resets)
 }
 
+// Reset resets both ends of every open connection, and a new connection works afterwards.
 func TestReset(t *testing.T) {
 	b := serve(t)
 	p := start(t, b.Addr().String())
@@ -297,6 +309,7 @@ func TestReset(t *testing.T) {
 	both(t, client, server)
 }
 
+// Under each fault, Close returns, resets every connection and stops listening for good, even if a receiver does not read.
 func TestCloseWhileFaultsAreOn(t *testing.T) {
 	for name, f := range map[string]Fault{
 		"none":      {},
@@ -343,6 +356,7 @@ func TestCloseWhileFaultsAreOn(t *testing.T) {
 	}
 }
 
+// After MoveTo, a new connection goes to the new server, and an existing one keeps working with the old server.
 func TestMoveToLeavesPresentConnections(t *testing.T) {
 	old, next := serve(t), serve(t)
 	p := start(t, old.Addr().String())

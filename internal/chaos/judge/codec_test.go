@@ -15,6 +15,7 @@ import (
 
 const good = `{"c":"a","k":"acquire","n":"x","t":"A","s":1,"e":2,"o":"ok","u":9}`
 
+// Read returns the history that Write wrote, even if an operation has the longest texts allowed.
 func TestWriteRead(t *testing.T) {
 	h := runToy(1, 3, 2, toyTTL*5)
 	h[0].Client = strings.Repeat("\x01", maxText) // the longest there is when escaped
@@ -26,6 +27,7 @@ func TestWriteRead(t *testing.T) {
 	require.Equal(t, h, back)
 }
 
+// An operation's line in a history file, and its String, keep exactly this text.
 func TestLineIsStable(t *testing.T) {
 	o := Op{"c1", Acquire, "x", "tok", 7, 1, 2, OK, 1_000_000_000}
 	var b bytes.Buffer
@@ -66,6 +68,8 @@ func TestReadNamesTheBadLine(t *testing.T) {
 	}
 }
 
+// Read reports a torn last line as io.ErrUnexpectedEOF and returns what came before it, but accepts a whole line without a line
+// feed. It passes on the reader's error.
 func TestReadTornAndFailing(t *testing.T) {
 	h, err := Read(strings.NewReader(good + "\n" + good[:20]))
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
@@ -81,6 +85,7 @@ func TestReadTornAndFailing(t *testing.T) {
 	require.ErrorIs(t, err, broken)
 }
 
+// Write refuses an invalid operation and names it by its index. It passes on the writer's error.
 func TestWriteRefuses(t *testing.T) {
 	for want, o := range map[string]Op{
 		`operation 0: unknown kind ""`:      {},
@@ -98,6 +103,7 @@ type writer func([]byte) (int, error)
 
 func (w writer) Write(p []byte) (int, error) { return w(p) }
 
+// Merge sorts the operations of all histories by their start, and then by their end.
 func TestMerge(t *testing.T) {
 	a := History{{Client: "a", Start: 5, End: 6}, {Client: "a", Start: 1, End: 9}}
 	b := History{{Client: "b", Start: 1, End: 2}}

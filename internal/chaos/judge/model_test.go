@@ -135,6 +135,7 @@ func long(grants int) History {
 	return h
 }
 
+// Judge accepts a legal history of 10,000 grants within its default timeout, and counts the grants and clients.
 func TestLongHistory(t *testing.T) {
 	testmain.Long(t)
 	v := Judge(long(10_000), Options{})
@@ -157,6 +158,8 @@ func TestJudge_FailsAHistoryThatItCannotCheckInTime(t *testing.T) {
 	require.False(t, v.OK())
 }
 
+// Visualize reports whether a lock's history fails. The page of a legal history also shows what the model leaves out, and that
+// of a long failing one shows only a part, with the offending client.
 func TestVisualize(t *testing.T) {
 	legal := long(100)
 	var page bytes.Buffer

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Waited reports an acquire that fails before the end of the run or too long after it, a long gap without a grant, and too few
+// grants.
 func TestWaited(t *testing.T) {
 	const s = time.Second
 	try := func(outcome Outcome, start, end time.Duration) Op {

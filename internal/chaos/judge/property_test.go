@@ -99,6 +99,7 @@ var mutations = map[string]struct {
 	}},
 }
 
+// Each mutation of a legal history breaks at least the rules that it lists, even with the operations shuffled.
 func TestMutatedHistoriesFail(t *testing.T) {
 	for name, m := range mutations {
 		t.Run(name, func(t *testing.T) {
@@ -166,6 +167,7 @@ func chaos(rnd *rand.Rand) History {
 	return h
 }
 
+// In random histories, whenever Overlaps finds a violation, Linearizable finds one too. The reverse does not hold.
 func TestOverlappingHoldsAreNotLinearizable(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
 	both, none, more := 0, 0, 0

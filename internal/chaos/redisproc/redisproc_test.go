@@ -15,6 +15,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// A started server answers, and Close leaves no process, directory or open port. After Close, Restart fails and the other
+// methods do no harm.
 func TestStartAndClose(t *testing.T) {
 	testmain.NeedRedis(t)
 	s, err := Start(t.Context(), Options{})
@@ -35,6 +37,7 @@ func TestStartAndClose(t *testing.T) {
 	require.Zero(t, s.PID())
 }
 
+// StartN starts servers on the loopback address, each with its own port, process and data.
 func TestStartN(t *testing.T) {
 	testmain.NeedRedis(t)
 	all, err := StartN(t.Context(), 4, Options{})
@@ -87,6 +90,7 @@ func wrapper(t *testing.T, script string) {
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 }
 
+// Kill ends the process, and with it the port and an open connection. A second Kill does no harm.
 func TestKill(t *testing.T) {
 	s := begin(t, Options{})
 	c, pid := dial(t, s), s.PID()
@@ -100,6 +104,7 @@ func TestKill(t *testing.T) {
 	s.Kill()
 }
 
+// A stopped server accepts connections but answers only after Cont. Kill also ends a stopped server.
 func TestStopAndCont(t *testing.T) {
 	s := begin(t, Options{})
 	c := dial(t, s)
@@ -125,6 +130,8 @@ func TestStopAndCont(t *testing.T) {
 	requireNoProcess(t, pid)
 }
 
+// Restart starts a new process at the same address. The data survives only if it was persisted and the restart is not an empty
+// one.
 func TestRestart(t *testing.T) {
 	for name, c := range map[string]struct {
 		opt         Options
@@ -159,6 +166,7 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+// After a server has shut itself down, its PID is 0, Stop and Kill do no harm, and Restart brings it back.
 func TestServerThatEndsByItself(t *testing.T) {
 	s := begin(t, Options{})
 	pid := s.PID()
@@ -201,6 +209,7 @@ func TestServer_LeavesNoProcessAfterConcurrentCalls(t *testing.T) {
 	requireNoDir(t, s.dir)
 }
 
+// If the server exits at once, the error of Start quotes its log. Start does not retry, and leaves no directory behind.
 func TestErrorHasTheLog(t *testing.T) {
 	testmain.NeedRedis(t)
 	t.Setenv("TMPDIR", t.TempDir())

@@ -40,6 +40,7 @@ func big(names int) Run {
 	return r
 }
 
+// The page of a huge run is bounded in size, in elements and in the time to write it, and says what it leaves out.
 func TestBounds(t *testing.T) {
 	testmain.Long(t)
 	for _, names := range []int{1, 5000} {
@@ -89,6 +90,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
+// Thousands of long scenarios and stories still make a page of at most 2 MiB. The page says how many it leaves out, and keeps
+// the first and the last step of a story.
 func TestBoundsOfScenariosAndStories(t *testing.T) {
 	long := strings.Repeat("long ", 20_000)
 	r := Run{Unshown: long, Drawn: long}
@@ -175,6 +178,7 @@ func TestHolds_HaveTheOverlapsThatTheJudgeFinds(t *testing.T) {
 	}
 }
 
+// Durations, numbers, counts, untrusted texts and percentages are formatted as listed, and compareNatural sorts c2 before c10.
 func TestTexts(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{short(1234567), "1.23ms"},
@@ -224,6 +228,7 @@ func TestTexts(t *testing.T) {
 	}
 }
 
+// An axis of any length, from 1 ns to the longest duration, has 2 to 10 coarse ticks and at most 60 in all.
 func TestTicks(t *testing.T) {
 	for _, to := range []time.Duration{1, 7, ms, time.Second, 97 * time.Second, 26 * time.Hour, 1<<63 - 1} {
 		a := axis{to: to}

@@ -42,6 +42,7 @@ func TestPage_ShowsNoTimesOrFaultsOfAnUntimedLog(t *testing.T) {
 	}
 }
 
+// An axis that counts the lines of a log has 2 to 60 ticks, and no two of them have the same label.
 func TestTicksAreWholeLines(t *testing.T) {
 	for _, to := range []time.Duration{2 * time.Second, 13 * time.Second, 97 * time.Second, 1e6 * time.Second, 1<<63 - 1} {
 		ticks := axis{time.Second, to, true}.ticks()

@@ -111,6 +111,7 @@ func wellFormed(t *testing.T, out string) {
 	}
 }
 
+// The page of each sample run equals its file in testdata, and is the same when written again.
 func TestGolden(t *testing.T) {
 	for name, r := range map[string]Run{
 		"violated": small(), "held": held(), "empty": {}, "program": program(), "program-clean": cleanProgram(), "untimed": untimed(),
@@ -139,6 +140,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
+// The pages of a violated, a clean and an empty run state their verdicts and main facts, and the clean one shows no violation.
 func TestPageSays(t *testing.T) {
 	bad, good, empty := write(t, small()), write(t, held()), write(t, Run{})
 
@@ -179,6 +181,7 @@ func TestTemplate_LoadsNoExternalResource(t *testing.T) {
 	}
 }
 
+// The headline and its class follow from the rules that were broken, and from whether there was any grant.
 func TestHeadline(t *testing.T) {
 	for _, c := range []struct {
 		want, class string
@@ -217,6 +220,7 @@ func TestPage_SaysWhyNothingWasShown(t *testing.T) {
 	says(t, write(t, r), "<title>Exclusion violated")
 }
 
+// The page marks a fault that failed, with its error, and lists the kinds that were not injected, even in a run without faults.
 func TestFaultsThatWereNotMade(t *testing.T) {
 	r := held()
 	r.Faults[1].Error, r.NotInjected = "exit code 3", []string{"flush", "reset"}
@@ -226,6 +230,8 @@ func TestFaultsThatWereNotMade(t *testing.T) {
 	says(t, write(t, r), "<code>flush</code>")
 }
 
+// Clients of one process, such as client2/w3 and client2#2/w1, share a colour and an entry in the legend. Names that only look
+// alike, such as pod/a, stay whole.
 func TestColourByProcess(t *testing.T) {
 	var r Run
 	for n, c := range []string{"client1/w1", "client2/w3", "client2#2/w1", "client2#3", "pod/a", "pod/b", "#2"} {
@@ -239,6 +245,8 @@ func TestColourByProcess(t *testing.T) {
 	}
 }
 
+// The page leaves out a lock's linearizability violation if the same lock has an overlap, and does not change the caller's
+// verdict.
 func TestOverlapExplainsLinearizability(t *testing.T) {
 	all := []judge.Violation{
 		{Rule: judge.RulePorcupine, Name: "a", Text: "explained"},
@@ -253,6 +261,7 @@ func TestOverlapExplainsLinearizability(t *testing.T) {
 	}
 }
 
+// Markup and control characters in the texts of a run never reach the page unescaped, and long texts do not bloat it.
 func TestHostileTexts(t *testing.T) {
 	for _, evil := range []string{
 		"</script><b>", "</title></svg><img src=x onerror=alert(1)>", `" onload="alert(1)`, "' x='", "{{.Title}}", "<!--", "]]>",
@@ -291,6 +300,7 @@ func TestHostileTexts(t *testing.T) {
 	}
 }
 
+// Extreme, reversed and missing values still make a well-formed page, with no NaN or infinite position.
 func TestExtremes(t *testing.T) {
 	const far = time.Duration(math.MaxInt64)
 	op := judge.Op{Client: "c", Kind: judge.Acquire, Name: "n", Token: "t", End: far, Outcome: judge.OK, Until: far}
@@ -314,6 +324,7 @@ type broken struct{}
 
 func (broken) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
+// Write returns the error of its writer.
 func TestWriteTellsOfErrors(t *testing.T) {
 	if err := Write(broken{}, Run{}); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("error %v", err)

@@ -7,6 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
+// The page shows the scenarios, then the stories, then the details. The page of a run without scenarios has none of these
+// sections.
 func TestScenariosAndStories(t *testing.T) {
 	rest := write(t, program())
 	for _, want := range []string{ // in this order

@@ -57,6 +57,8 @@ func namesOf(places []Place) string {
 	return strings.Join(names, ", ")
 }
 
+// Find assigns the recorded requests to the acquire, the renewal and the release, and offers a place for a fault before each
+// distinct one. A pipeline counts as one request, and so does a script with its hash.
 func TestEachDistinctRequestIsAPlace(t *testing.T) {
 	const hash = "86f7e437faa5a7fce15d1ddcb9eaeaea377667b8" // of the script "a"
 

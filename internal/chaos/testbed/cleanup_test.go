@@ -12,6 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
+// Close removes the testbed's keys from a user's server. If the removal times out or is denied, a notice says which keys may be
+// left, and why.
 func TestKeysAreRemovedOrReported(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, server)

@@ -60,6 +60,7 @@ func TestDecoderRejectsBadInput(t *testing.T) {
 	require.True(t, s.isBroken)
 }
 
+// Random bytes in requests and replies are shown as escaped text of at most TextLength characters.
 func TestAnyTrafficStaysShortText(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	names := strings.Fields("SET EVAL EVALSHA FCALL AUTH CONFIG SUBSCRIBE \x1b")

@@ -61,6 +61,8 @@ func (b *bench) story() string {
 	return strings.Join(all, "; ")
 }
 
+// The recorder pairs each reply with its request, also with pipelining, pushed messages, subscriptions and skipped replies.
+// Each key of the table is the expected result, as request>reply.
 func TestRepliesFindTheirRequests(t *testing.T) {
 	const script = "redis.call('DEL',KEYS[1])"
 	for want, turns := range map[string][]string{
@@ -123,6 +125,7 @@ func TestABusyLoopPushesOutNeitherTheHarmNorThePause(t *testing.T) {
 	require.Contains(t, b.Arguments("a", 0), "job")
 }
 
+// An exchange that repeats more than maxExchanges times is kept as one entry with the full count.
 func TestABusyLoopIsCounted(t *testing.T) {
 	b := newBench(Options{})
 	for range maxExchanges + 1 {
@@ -165,6 +168,7 @@ func TestPrinter_KeepsDifferentTokensDistinctWhenItCutsThem(t *testing.T) {
 	require.NotEqual(t, p.word(same+"1"+same, ValueLength), p.word(same+"2"+same, ValueLength))
 }
 
+// The recorder reports a connection that begins with a TLS handshake as unreadable, and takes no arguments from it.
 func TestTLSIsUnreadable(t *testing.T) {
 	b := newBench(Options{})
 	require.False(t, b.HasUnreadable())
@@ -203,6 +207,8 @@ func TestSharedDataDoesNotPushOutTheHarm(t *testing.T) {
 	}
 }
 
+// A transaction on the lock's key is shown with the reply to its EXEC and without its MULTI, even after many transactions on
+// other keys.
 func TestATransactionKeepsItsResult(t *testing.T) {
 	b := newBench(Options{})
 	b.play("MULTI", "+OK", "DEL job", "+QUEUED", "EXEC", "*1 :1")

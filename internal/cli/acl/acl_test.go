@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Rules fits the channels and commands to the server's version and the client's needs, quotes the prefix, and allows no whole
+// category. It refuses a version that is malformed or has no ACLs.
 func TestRules(t *testing.T) {
 	for version, want := range map[string]struct{ channels, hello bool }{
 		"":       {true, false},

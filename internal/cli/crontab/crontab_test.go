@@ -69,6 +69,8 @@ func TestParse_SaysWhyAScheduleIsInvalid(t *testing.T) {
 	}
 }
 
+// A schedule ticks in the zone given to Parse or by a TZ= or CRON_TZ= prefix, and otherwise in the local zone. A time that
+// repeats at the end of summer time ticks once.
 func TestZones(t *testing.T) {
 	berlin, err := Zone("Europe/Berlin")
 	require.NoError(t, err)

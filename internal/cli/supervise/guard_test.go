@@ -91,6 +91,8 @@ func ends(fatal syscall.Signal, workers, daemon bool) func(*fakeJob) {
 	}
 }
 
+// Each row plays events, at the given seconds, on a job with a lease of a minute. It checks which signals the guard sends and
+// when, when the job is over, and whether the job counts as cut or as finished.
 func TestHowAJobEnds(t *testing.T) {
 	const term, hup, cont = syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT
 	exits := ends(0, false, false)
