@@ -362,6 +362,7 @@ func scenarioOwnerless(t *testing.T) string {
 	})
 }
 
+// No scenario of a lost answer, a late call, a shortened TTL or a promoted copy ends with two holders.
 func TestOneHolder(t *testing.T) {
 	for name, scenario := range map[string]func(*testing.T) string{
 		"lost answer":                  scenarioLostAnswer,
@@ -464,6 +465,7 @@ func scenarioRealLateDelete(t *testing.T) string {
 	return twoHolders(first, second)
 }
 
+// On real servers too, neither a lost answer nor a late delete leads to two holders.
 func TestOneHolderOnRealServers(t *testing.T) {
 	testmain.Long(t)
 	for name, scenario := range map[string]func(*testing.T) string{"lost answer": scenarioRealLostAnswer, "late delete": scenarioRealLateDelete} {

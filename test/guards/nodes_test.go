@@ -70,6 +70,8 @@ func bareMajority(t *testing.T) (second error) {
 	return second
 }
 
+// A lease is on two of three nodes, and one of the two restarts empty. A second client still gets ErrHeld, and the lease
+// outlives that node's quarantine.
 func TestRestartUnderABareMajority(t *testing.T) {
 	require.ErrorIs(t, bareMajority(t), redlock.ErrHeld)
 }
@@ -324,6 +326,7 @@ func scenarioUndoAtOnce(t *testing.T) (violation string) {
 	return violation
 }
 
+// A replica that takes over without a held lock is in quarantine, so a second client cannot acquire that lock.
 func TestClusterTakeoverByALaggingReplica(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

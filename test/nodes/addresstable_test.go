@@ -93,6 +93,9 @@ var addressTable = []struct {
 	}},
 }
 
+// After each event of addressTable, with and without TLS, the old client locks wherever a new one does, and a lock has one
+// holder at a time. In an open cell the overlaps must only come to an end.
+//
 //gotest:campaign
 func TestAddressTable(t *testing.T) {
 	testmain.Long(t)

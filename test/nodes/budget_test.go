@@ -174,6 +174,9 @@ func (c budgetCell) check(t *testing.T, spent, healthy spending) {
 	c.checkRules(t, "a sentinel", spent.sentinel, healthy.sentinel)
 }
 
+// For each kind of node, load and fault, a Locker's new connections and commands a second stay within serverBudget and
+// sentinelBudget, and within what checkRules allows beside the healthy cell.
+//
 //gotest:compute
 func TestBudget(t *testing.T) {
 	testmain.Long(t)

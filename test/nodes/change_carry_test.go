@@ -161,6 +161,8 @@ var (
 	hoursPause = redlock.WithCrashPause(time.Hour)
 )
 
+// After a change of the list, runs that were done stay done, pauses last as long as before, and fencing tokens go on
+// rising. The clocks of the added nodes are a minute behind or ahead.
 func TestAChangeTakesRecordsAlong(t *testing.T) {
 	for name, kind := range kindsOfChange {
 		for _, skew := range []time.Duration{-time.Minute, time.Minute} {
@@ -303,6 +305,8 @@ func TestReconfigure_WaitsForHoldersWithACrashMarker(t *testing.T) {
 	})
 }
 
+// If a new node refuses the copy of a run record, Reconfigure fails with that refusal and the new list grants no lock. A
+// later Reconfigure copies the record.
 func TestACopyThatFailsIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, mems := otherServers()

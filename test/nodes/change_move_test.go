@@ -42,6 +42,7 @@ var moveRows = []struct {
 	{"reconfigure", clusterKind, false, moveByReconfigure},
 }
 
+// During each move of moveRows, no lock has two holders and the fencing tokens keep rising.
 func TestMoveUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -140,6 +140,8 @@ func TestReconfigureInterrupted(t *testing.T) {
 	}
 }
 
+// Reconfigure refuses an old list without seals, a list version that has not risen, a new node with a seal of its own, and
+// a node that is listed twice. New refuses a negative list version.
 func TestReconfigureRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(6)
@@ -162,6 +164,8 @@ func TestReconfigureRefuses(t *testing.T) {
 	})
 }
 
+// A client of the old list gets ErrConfig once a retired node answers it. A list of the same size with a new node in that
+// place grants locks at once.
 func TestRetire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(4)

@@ -110,6 +110,7 @@ func playSealChanges(t *testing.T, disturb func(*fleet)) {
 	}
 }
 
+// Each command of sealChanges succeeds at the first try, although a client reseals the node just before each write.
 func TestAChangeWorksWhileClientsReseal(t *testing.T) {
 	playSealChanges(t, func(f *fleet) { losingEveryRace(f) })
 }

@@ -182,6 +182,8 @@ func TestCheckOfOtherDatabases(t *testing.T) {
 	require.Contains(t, found(l.Check(t.Context())[0], redlock.Info), "not checked: the server's other databases")
 }
 
+// Health has no error while a majority of the nodes votes. Without one it names the failed nodes in bounded time, and it
+// recovers when they return.
 func TestHealthFollowsTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
@@ -270,6 +272,7 @@ func TestHealthAloneEndsTheQuarantine(t *testing.T) {
 	})
 }
 
+// Health reports ErrConfig if the nodes are sealed for another max TTL.
 func TestHealthOfAnotherSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
@@ -313,6 +316,8 @@ func TestHealthCountsLeasesAndWaiters(t *testing.T) {
 	})
 }
 
+// Health counts the votes of a Cluster, not its masters: two votes that have moved to one master both count, and the
+// quorum is lost with that master.
 func TestHealthOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)

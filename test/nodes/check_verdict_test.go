@@ -127,6 +127,7 @@ func TestVerdictCountsTheNodesThatMayFail(t *testing.T) {
 	})
 }
 
+// If the nodes were resealed for other settings or moved, even in part, Check says that no lock is granted, and none is.
 func TestVerdictOfOtherSeals(t *testing.T) {
 	const text = "0 of 3 nodes vote: a node is sealed for another setting, so no lock is granted"
 	for name, event := range map[string]func(f *locktest.Fleet) error{
@@ -148,6 +149,7 @@ func TestVerdictOfOtherSeals(t *testing.T) {
 	}
 }
 
+// If one of three nodes is retired and answers first, Check says that no lock is granted, and none is.
 func TestVerdictOfARetiredNode(t *testing.T) {
 	const text = "0 of 3 nodes vote: a node is sealed for another setting, so no lock is granted once that node has answered"
 	synctest.Test(t, func(t *testing.T) {
@@ -288,6 +290,7 @@ func TestVerdictOfServersThatRefuseWrites(t *testing.T) {
 	requireVerdict(t, client, "1 of 3 nodes vote: no quorum, so no lock is granted")
 }
 
+// With three, two and one of a Cluster's masters alive, the verdict of Check agrees with what a new client can acquire.
 func TestVerdictOfARealCluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -303,6 +306,7 @@ func TestVerdictOfARealCluster(t *testing.T) {
 	requireVerdict(t, client, "0 of 3 nodes vote: no quorum, so no lock is granted")
 }
 
+// Each group of a Shard has its own verdict: the initialised group grants locks, and the other does not.
 func TestVerdictOfEachShardGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "0")

@@ -246,6 +246,7 @@ func TestClusterHungMaster(t *testing.T) {
 	})
 }
 
+// A vote of a Cluster has no single server, so its Dial fails with ErrConfig.
 func TestClusterNodeIsNoDialer(t *testing.T) {
 	v := locktest.DialerOf(locktest.NewFakeCluster(1, 1).Votes(1)[0]).(*cluster.Vote)
 	_, err := v.Dial(t.Context(), time.Second)

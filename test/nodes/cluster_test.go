@@ -24,6 +24,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// On a real Cluster, locks can be acquired, inspected, extended and released, also with braces in their names. Break ends
+// a lease, and Check passes.
 func TestClusterLifeCycle(t *testing.T) {
 	c := locktest.StartCluster(t, 3, 0)
 	l := locktest.OverCluster(t, c, 3)

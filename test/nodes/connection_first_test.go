@@ -120,6 +120,8 @@ func startHosted(t *testing.T, a *authority) (plain, secure string) {
 	return s.Addr(), "127.0.0.1:" + port
 }
 
+// For each usual mistake with a password or TLS, Check and the error of an acquire say what to do. The corrected address
+// or options, where a case has them, grant a lock.
 func TestFirstConnectionToAServer(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
@@ -179,6 +181,8 @@ func TestFirstConnection_GivesAdviceIfThePeerIsNotRedis(t *testing.T) {
 	}
 }
 
+// For each usual mistake in reaching a Sentinel group, Check and the error of an acquire say what to do. The corrected
+// address, where a case has one, grants a lock.
 func TestFirstConnectionToAGroup(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -221,6 +225,8 @@ func dialOnly(reached ...string) func(context.Context, string, string) (net.Conn
 	}
 }
 
+// Check and the error of an acquire say what to do if a member is given as a plain server, or if the announced addresses
+// cannot be reached or are not in the certificate.
 func TestFirstConnectionToACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -87,6 +87,9 @@ func rowsBeside(r releases.Release) []tableRow {
 	return rows
 }
 
+// Through each event of failoverRows, a lock has one holder at a time unless the row is open, and locks are granted in the
+// end. Only -table and the release check play more than the sample rows.
+//
 //gotest:campaign
 func TestFailoverTable(t *testing.T) {
 	testmain.Long(t)
@@ -100,6 +103,8 @@ func TestFailoverTable(t *testing.T) {
 	startRows(t, "", rows, map[string]string{"present": present}).Wait()
 }
 
+// The claims of TestFailoverTable also hold for the rows of rowsBeside, in which processes of a release take part.
+//
 //gotest:campaign
 func TestFailoversBesideReleases(t *testing.T) {
 	testmain.Long(t)

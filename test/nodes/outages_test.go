@@ -164,6 +164,9 @@ func (s *trier) String() string {
 	return fmt.Sprintf("%d of %d, %.1f s", s.failed, s.calls, s.longest.Seconds())
 }
 
+// Through a first start, a restart, a kill or a stall of the master, no lock has two holders, and no acquire that waits
+// fails. With -v the test prints what each outage cost.
+//
 //gotest:campaign
 func TestOutagesOfOneRedis(t *testing.T) {
 	testmain.Long(t)
@@ -244,6 +247,8 @@ func TestIdleLocker_BeginsTheQuarantineOnRealServers(t *testing.T) {
 	require.Eventually(t, func() bool { return admin.Exists(t.Context(), key).Val() == 1 }, redisproc.Patience, 50*time.Millisecond)
 }
 
+// This measurement logs the connections, commands and CPU time that idle Lockers cost a server in the minute after its
+// restart. It asserts no limit.
 func TestIdleLockersCost(t *testing.T) {
 	if *probingLockers == 0 {
 		t.Skip("a measurement: run it with -lockers 1000")

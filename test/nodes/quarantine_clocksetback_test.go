@@ -295,6 +295,9 @@ func (s steppedServer) setBack() {
 	}, redisproc.Patience, 10*time.Millisecond)
 }
 
+// When a server's clock is set back during a quarantine, this version and a release still exclude each other, and a longer
+// quarantine is not cut short. The release's bound limits the quarantine; for a release that stores none, Check prints a
+// command that does.
 func TestAClockSetBackBesideReleases(t *testing.T) {
 	releases.Each(t, releases.V01, func(t *testing.T, r releases.Release) {
 		plays := map[string]func(steppedServer){

@@ -57,6 +57,8 @@ func (g agedGroup) failOver(ago time.Duration) {
 	time.Sleep(ago)
 }
 
+// The time since a failover counts towards the new master's quarantine, unless data may have been lost later or the time
+// is unknown. Check, RetryAfter and the time to acquire agree on what is left.
 func TestQuarantineCountsFromTheFailover(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(g agedGroup)

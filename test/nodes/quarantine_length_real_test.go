@@ -107,6 +107,8 @@ func endpointPair(t *testing.T) (s *realShard, moveOn func()) {
 	}
 }
 
+// On real servers, the pause in granting locks after a backup, a restart, an eviction or a failover stays within the
+// bounds for that event.
 func TestRealPauses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -100,6 +100,7 @@ func requireFree(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) {
 	require.NoError(t, lease.Release(t.Context()))
 }
 
+// After a backup of the master, old and new clients acquire at the first try, and a lease from before stays held.
 func TestABackupCostsNothing(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		requireHeld := holdThrough(t, l)
@@ -200,6 +201,7 @@ func TestEviction_SealedByOtherClientsBlocksNoIdleClient(t *testing.T) {
 	})
 }
 
+// After a failover that loses no write, a lock is granted within a second, and a lease from before stays held.
 func TestAPlannedFailoverCostsNothing(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		requireHeld := holdThrough(t, l)

@@ -19,6 +19,8 @@ import (
 // exitConfig is the exit code for a deployment with other settings.
 const exitConfig = 78
 
+// A released command without --cache-mode is refused by a deployment in cache mode, and works again after the switch back.
+// With that flag (since 0.4) it respects a lease whose key was evicted.
 func TestCacheModeBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playCacheMode) }
 
 // playCacheMode moves the deployment of a released command to cache mode and back. Since 0.4 the command can join in.

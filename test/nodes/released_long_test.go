@@ -21,6 +21,8 @@ import (
 // exitHeld is the exit code of redlock run for a lock that another holds.
 const exitHeld = 75
 
+// A released command and a long lease exclude each other, also after the lease's Locker has closed. The command can still
+// inspect and break that lock.
 func TestLongLeasesBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playLongLeases) }
 
 // playLongLeases lets a released command and a long lease keep each other out.

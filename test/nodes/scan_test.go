@@ -53,6 +53,8 @@ func scanned(ctx context.Context, t *testing.T, l *redlock.Locker, glob string) 
 	return keys, failed
 }
 
+// A scan finds every key despite timeouts, a broken connection, a restart or replaced data, though some keys twice. A
+// fault that lasts is reported as the node's failure.
 func TestScanOutlastsFaults(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(page int, mem *memnode.Node) error
@@ -263,6 +265,8 @@ func TestScanDuringASlowClose(t *testing.T) {
 	})
 }
 
+// A scan of a Cluster finds each key once, at its own bucket. A master that refuses fails only its vote, and slots that
+// move during the scan are reported.
 func TestScanOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 4)

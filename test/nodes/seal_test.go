@@ -128,6 +128,7 @@ func TestSealReachesEveryBucket(t *testing.T) {
 	})
 }
 
+// The first Seal after an endpoint has moved to a promoted copy writes a seal, and the next client's Seal writes none.
 func TestSealAfterAPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)

@@ -109,6 +109,8 @@ func TestFailoverClientFollowsAFailover(t *testing.T) {
 	}, redisproc.Patience, 50*time.Millisecond)
 }
 
+// Failover clients of three groups form a quorum, and a group that is listed twice is refused. They show no address, so
+// Retire and Reconfigure refuse them, and Shard needs WithGroupName.
 func TestFailoverClientsOfSeveralGroups(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -183,6 +185,8 @@ func TestFailoverClientIsRefusedWithALineThatWorks(t *testing.T) {
 	}, redisproc.Patience, 100*time.Millisecond)
 }
 
+// A failover client works with TLS in its TLSConfig, and is refused with the reason if only its Dialer does the TLS.
+// Sentinel and a routing client work with that Dialer.
 func TestFailoverClientOverTLS(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -38,6 +38,8 @@ func groupAndMasters(t *testing.T) (*redisproc.Group, []redlock.Node) {
 	return g, nodes
 }
 
+// On a real Sentinel group, given by one of its sentinels, a lock can be acquired, extended and released, and Check
+// passes.
 func TestSentinelLifeCycle(t *testing.T) {
 	g := locktest.StartGroup(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()[:1], DB: 2})})

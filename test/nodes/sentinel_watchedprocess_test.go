@@ -197,6 +197,8 @@ func TestBlindSentinelsAndAMasterAtMaxclients(t *testing.T) {
 	})
 }
 
+// If the sentinels show different run IDs for the master, the majority decides, and without one no lock is granted. A
+// client still notices another process after the sentinels have stopped showing a run ID.
 func TestSentinelsThatWatchDifferentProcesses(t *testing.T) {
 	onWatchedGroup(t, map[string]func(g agedGroup){
 		"one of three": func(g agedGroup) {

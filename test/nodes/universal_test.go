@@ -51,6 +51,8 @@ func sharesLocks(t *testing.T, url string, lists ...[]redlock.Node) {
 	}
 }
 
+// UniversalOptions, a client made from them and wrappers of that client all share their locks with a Locker of the
+// server's URL.
 func TestUniversalOnAPlainServer(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
@@ -63,6 +65,7 @@ func TestUniversalOnAPlainServer(t *testing.T) {
 		redlock.Universal(ownStore{c}), redlock.Universal(&ownClient{plain}), redlock.Universal(&ownStore{ownService{&ownStore{c}}}))
 }
 
+// UniversalOptions with a MasterName share their locks with a Locker of the group's URL, whatever routing they ask for.
 func TestUniversalOnASentinelGroup(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -75,6 +78,8 @@ func TestUniversalOnASentinelGroup(t *testing.T) {
 	sharesLocks(t, "redis+sentinel://"+g.Addrs()[0]+"/"+g.Name+"?db=1", lists...)
 }
 
+// UniversalOptions and clients that read from replicas share their locks with a Locker of the Cluster's URL. The caller's
+// client keeps its routing.
 func TestUniversalOnACluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -111,6 +116,8 @@ func TestUniversalOptionsLeavesTheOptionsAlone(t *testing.T) {
 	}
 }
 
+// New returns ErrConfig with the reason for options and clients that Universal and UniversalOptions cannot turn into
+// nodes.
 func TestUniversalRefuses(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer ring.Close()

@@ -56,6 +56,8 @@ type tripleClock struct{ plainClock }
 
 func (*tripleClock) Instant() (mono, boot, wall time.Duration) { return 1, 2, 3 }
 
+// Read uses Now for all three clocks of a Source that has nothing else. Read and Quick use the three readings of one that
+// has them.
 func TestReadClocks(t *testing.T) {
 	plain := &plainClock{now: time.Unix(7, 0)}
 	want := 7 * time.Second
@@ -65,6 +67,7 @@ func TestReadClocks(t *testing.T) {
 	require.Equal(t, Moment{on(1, 2, 3), plain.now}, Quick(triple))
 }
 
+// In a synctest bubble, the timers and all three readings of the system clock follow virtual time.
 func TestSystemClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := System()

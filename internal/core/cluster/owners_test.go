@@ -47,6 +47,8 @@ func TestBucketsShareASlowLookUp(t *testing.T) {
 	})
 }
 
+// A view confirms buckets without a new lookup until it is ConfirmEvery old, and names their owners until it is
+// ConfirmationTTL old. All lookups use one connection.
 func TestARecentViewIsReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, w := slowOwners(t)

@@ -107,6 +107,7 @@ func FuzzListLayout(f *testing.F) {
 	})
 }
 
+// A URL whose scheme is in capitals is split, given its passwords and parsed like one in lower case.
 func TestSchemesInCapitals(t *testing.T) {
 	vars := config.Variables{config.NodePassword: "p", config.SentinelPassword: "s"}
 	urls, err := vars.URLs("REDIS+SENTINEL://a,b/n,REDIS+CLUSTER://a,b\nUNIX:/a.sock")
@@ -150,6 +151,7 @@ func TestValuesLoseQuotesAndLineBreaks(t *testing.T) {
 	require.Equal(t, "\"s\"\n", got.Sentinel, "a password may have such characters")
 }
 
+// Apply puts the passwords, escaped, into each form of address that lacks them, and keeps those that an address has.
 func TestPasswordsReachAddresses(t *testing.T) {
 	p := config.Passwords{Node: "p/w +@1", Sentinel: "s&=w"}
 	for node, want := range map[string]string{

@@ -54,6 +54,8 @@ func TestAMistakenAddressIsToldWhatToWrite(t *testing.T) {
 	}
 }
 
+// Each form in which a hosting platform may show an address is read as one node, with the right server, credentials,
+// database and TLS.
 func TestAddressesThatPlatformsShow(t *testing.T) {
 	type server struct {
 		addr, user, password string
@@ -120,6 +122,8 @@ func TestAPasswordInAForeignFormIsDetected(t *testing.T) {
 	}
 }
 
+// If REDLOCK_NODES is empty and another variable has a Redis URL, the hint names that variable, and the error does not
+// show its password.
 func TestAnotherVariableWithAURLIsNamed(t *testing.T) {
 	const url = "rediss://:SECRET@h"
 	require.Contains(t, config.Variables{"A": url, "REDIS_URL": url}.NoNodesHint(), `REDLOCK_NODES="$REDIS_URL"`)

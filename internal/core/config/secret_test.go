@@ -99,6 +99,8 @@ func TestAnAddressKeepsItsOwnPassword(t *testing.T) {
 	}
 }
 
+// The path of a password file is resolved at each read as the system does it: link/.. is the parent of the link's present
+// target.
 func TestAPathGoesThroughItsLinks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.MkdirAll("far/below", 0o700))

@@ -9,6 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
+// Propose is FenceLead ahead of the fastest node's clock, and ignores a clock that is far ahead of the others. Without a
+// clock it returns 0.
 func TestProposal(t *testing.T) {
 	lead := token.FenceLead.Microseconds()
 	require.Zero(t, Propose(nil, time.Second))

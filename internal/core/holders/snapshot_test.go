@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/holders"
 )
 
+// Two hashes, or the same token without a TTL, count as one holder across nodes. Keys of different types do not.
 func TestForeignKeysAreOneHolder(t *testing.T) {
 	hash := backend.KeyState{Type: "hash", TTL: time.Second}
 	readers := backend.KeyState{Type: backend.Readers, TTL: time.Second}

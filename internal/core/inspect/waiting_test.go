@@ -18,6 +18,8 @@ func at(who string, number int64) backend.Waiter {
 
 func statesOf(states ...*inspect.State) []*inspect.State { return states }
 
+// Waiters decodes the entries of writers, readers, fair callers and older clients, in queue order and with plain waiters
+// last. ReservedFor returns the waiter that the lock is reserved for.
 func TestWaitersOfEveryKind(t *testing.T) {
 	since := time.UnixMilli(77)
 	r := &inspect.State{

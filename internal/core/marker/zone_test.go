@@ -39,6 +39,8 @@ func (d daily) spec() string {
 
 func at(minute int, hours ...int) daily { return daily{minute: minute, hours: hours} }
 
+// When a zone's clocks change, a job at a fixed hour ticks once, also if its time is skipped or repeated, while one with a
+// star follows the wall clock. Next finds the same tick from any instant since the one before.
 func TestTicksThroughDaylightSaving(t *testing.T) {
 	ending := daily{minute: 30, until: time.Date(2026, 10, 26, 0, 0, 0, 0, time.UTC)}
 	for _, c := range []struct {
@@ -103,6 +105,7 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 	}
 }
 
+// Next returns the zero time after a schedule's last tick, in UTC and in a zone with daylight saving.
 func TestScheduleThatHasEnded(t *testing.T) {
 	berlin, _ := time.LoadLocation("Europe/Berlin")
 	end := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -229,6 +229,8 @@ func TestTheQueueIsBounded(t *testing.T) {
 	require.Contains(t, r.p.owed.of, held.Token.ID, "the release is not lost")
 }
 
+// Patience gives a caller up to one more node timeout while the node connects or a call is resent. It gives none if no
+// call waits, or after the node has timed out.
 func TestPatience(t *testing.T) {
 	r := coldRig(t, Plain)
 	left := func(after time.Duration) time.Duration {

@@ -66,6 +66,7 @@ func sealOf(expect, value string) backend.Call {
 	}
 }
 
+// Each operation gets the expected reply code from a real server, and the reads show what the operations have left.
 func TestConnOps(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
@@ -173,6 +174,8 @@ func TestConnScriptFlush(t *testing.T) {
 	}
 }
 
+// A batch to a stopped server fails after the timeout, without replies, and the connection stays unusable. A new dial
+// fails in bounded time, too.
 func TestConnTimeout(t *testing.T) {
 	const timeout = 400 * time.Millisecond // in which a server on a busy machine answers
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
@@ -193,6 +196,8 @@ func TestConnTimeout(t *testing.T) {
 	require.Less(t, time.Since(start), 5*time.Second)
 }
 
+// On a server that has become a replica, an acquire and an extend fail with READONLY, and the check shows that it is no
+// master.
 func TestConnReadOnly(t *testing.T) {
 	s := redistest.Start(t, 2, redisproc.Options{})
 	c := connTo(t, &redis.Options{Addr: s[0].Addr()}, 5*time.Second)
@@ -205,6 +210,8 @@ func TestConnReadOnly(t *testing.T) {
 	require.False(t, r[2].Master)
 }
 
+// On a server that is out of memory, calls that would set a key fail with OOM, while a release, a check and a hello still
+// work.
 func TestConnOutOfMemory(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
@@ -233,6 +240,8 @@ func TestAFullServerGrantsNoLocksOverExpiredReaders(t *testing.T) {
 	require.Equal(t, backend.OK, redistest.Do(t, c, both)[0].Code)
 }
 
+// The connection check fails, with the reason, for a user without EVAL, EVALSHA or TIME. It passes without the other
+// commands of the table, and records if INFO or the killing of connections is not possible.
 func TestConnRights(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
@@ -278,6 +287,7 @@ func TestConnRights(t *testing.T) {
 	}
 }
 
+// Kill ends another connection only if both its ID and its address match, and also succeeds if that connection is gone.
 func TestConnKill(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	a := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
@@ -312,6 +322,7 @@ func (w *tellWrites) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// Close makes a batch that waits for a stopped server fail. A second Close is harmless, and later batches fail.
 func TestConnCloseInFlight(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	wrote := make(chan struct{}, 1)

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
+// longestSilence returns the largest lag in INFO, and leaves out replicas that still receive or load their data.
 func TestSilenceOfReplicas(t *testing.T) {
 	for name, c := range map[string]struct {
 		info string

@@ -362,6 +362,8 @@ func TestAnEntryNeedsBothSetsAndTime(t *testing.T) {
 	q.woken("2c.2r", "2c.4r")
 }
 
+// When the first entry leaves the queue or goes to its back, the next one is woken and takes over the reservation, if
+// there is one. After the last entry, older clients are woken and no key is left.
 func TestTheTurnPassesOn(t *testing.T) {
 	q := newRules(t)
 	q.stand("c.1w", "c.2w", "c.3w", "c.4w", "c.5w")

@@ -95,6 +95,7 @@ func FuzzReplies(f *testing.F) {
 	})
 }
 
+// refusal strips the wrapper that older servers put around an error inside a script, and leaves other texts as they are.
 func TestRefusalsInScriptsReadAlike(t *testing.T) {
 	for text, want := range map[string]string{
 		"ERR Error running script (call to f_96fe30abd0f9aa1fc2069f3b99e71a4e2644286a): @user_script:84: WRONGTYPE Operation against a key": "WRONGTYPE Operation against a key",

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// A seal's text has a fixed format, which Parse reads back. Kind tells our seal from a missing one, a stale one, and one
+// that is for other settings or malformed.
 func TestSealText(t *testing.T) {
 	spec := Spec{Mode: Strict, N: 5, MaxTTL: 10 * time.Second, DB: 2}
 	text := spec.Text(1500*time.Millisecond, "abc")
@@ -44,6 +46,7 @@ func TestSealText(t *testing.T) {
 	}
 }
 
+// The quarantine is the max TTL plus 1 % plus 2 s.
 func TestQuarantineOutlastsEveryLease(t *testing.T) {
 	require.Equal(t, 12100*time.Millisecond, Quarantine(10*time.Second))
 	require.Equal(t, 3010*time.Millisecond, Quarantine(time.Second))

@@ -70,6 +70,8 @@ func (a *address) move(t *testing.T, w *Watch) {
 	synctest.Wait()
 }
 
+// Callers that share the connection to an endpoint each get the reply to their own call, even if they read in reverse
+// order.
 func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, a := watchOf(t, seal.Strict)

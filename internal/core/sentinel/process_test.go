@@ -22,6 +22,8 @@ func TestSightOf_JudgesByRunIDAndLastINFO(t *testing.T) {
 	}
 }
 
+// Sentinel c knows fewer sentinels than its quorum, so it is a stray. Its report does not make a majority for the new run
+// ID.
 func TestAStraysRunIDDoesNotCount(t *testing.T) {
 	v := newMergedView("g", 3)
 	v.learn("a", Report{Known: true, Master: "m:1", RunID: "old"})

@@ -18,6 +18,8 @@ func fieldsOf(text string) map[string]string {
 	return fields
 }
 
+// judgeReplicas says why a sentinel would not promote a replica. One fit or unannounced replica, or a failover in
+// progress, means that it may promote.
 func TestJudgeReplicas(t *testing.T) {
 	const (
 		master  = "flags=master num-slaves=1 down-after-milliseconds=5000 "
@@ -47,6 +49,7 @@ func TestJudgeReplicas(t *testing.T) {
 	require.True(t, judgeReplicas(fieldsOf(master), oneOfTwo).mayPromote)
 }
 
+// Unfit replicas are reported, sorted and once each, only if all sentinels have answered and none may promote.
 func TestMergeReplicaViews(t *testing.T) {
 	errLate := errors.New("late")
 	none := judgeReplicas(fieldsOf("num-slaves=0"), nil)

@@ -10,6 +10,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// A server that has dropped a silent replica is refused until that replica is back, or until a minute after it fell
+// silent.
 func TestASilentReplicaIsRemembered(t *testing.T) {
 	type answer struct {
 		at, silent       int    // seconds
