@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
+// The drift is a share of the TTL plus a fixed part. The validity is the TTL less the drift, counted from T0.
 func TestDriftAndValidity(t *testing.T) {
 	d := Drift{Rate: 0.01, Fixed: 2 * time.Millisecond}
 	require.Equal(t, 102*time.Millisecond, d.of(10*time.Second))
@@ -22,6 +23,7 @@ func TestDriftAndValidity(t *testing.T) {
 	require.Equal(t, -102*time.Millisecond, v.Left(at(15*time.Second, 0, 0)))
 }
 
+// The margin is a fiftieth of the TTL, but at least 5 ms and at most 50 ms.
 func TestMarginBounds(t *testing.T) {
 	require.Equal(t, 5*time.Millisecond, rules{}.Margin(10*time.Millisecond))
 	require.Equal(t, 20*time.Millisecond, rules{}.Margin(time.Second))
@@ -32,6 +34,7 @@ func at(mono, boot, wall time.Duration) clock.Instant {
 	return clock.Instant{Mono: mono, Boot: boot, Wall: wall}
 }
 
+// A huge wait, backoff or max hold is cut to clock.Horizon.
 func TestOptionsWithoutARangeAreBounded(t *testing.T) {
 	opts := lockSettings{waitOptions: waitOptions{wait: Forever - 1}, backoff: func(int) time.Duration { return Forever }}
 	require.LessOrEqual(t, time.Until(opts.deadline()), clock.Horizon)

@@ -133,6 +133,8 @@ func TestRoundFirstVoteOfANodeCounts(t *testing.T) {
 	require.Equal(t, vote.Won, r.Cast(1, vote.Granted))
 }
 
+// Expire gives a verdict from the votes so far, where 0 is a node that has not answered. A round that was decided keeps
+// its verdict.
 func TestRoundExpire(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -132,6 +132,8 @@ func TestProgram(t *testing.T) {
 	}
 }
 
+// A target is judged by the median of the rounds' ratios to the peer, with 5 % of slack. For keys and failures one bad
+// round misses the target, and without the peer's values there is no result.
 func TestTargets(t *testing.T) {
 	for name, c := range map[string]struct {
 		t          target

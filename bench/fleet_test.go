@@ -83,6 +83,7 @@ func TestFleetRecoveryIsTheLastSecondThatWasNotNormal(t *testing.T) {
 	}
 }
 
+// The target for a fleet's recovery is reached at 15 s and missed from 16 s on. A small fleet gets no verdict.
 func TestFleetTarget(t *testing.T) {
 	for name, c := range map[string]struct {
 		processes, seconds int

@@ -71,6 +71,7 @@ func TestNeverLockingIsMissed(t *testing.T) {
 	}
 }
 
+// A process overtakes only if another began to wait more than the slack before it.
 func TestOvertakes(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	h := hotLock{slack: 2 * time.Second, waiting: map[int]time.Time{0: at(10), 1: at(12), 2: at(13)}}
@@ -81,6 +82,8 @@ func TestOvertakes(t *testing.T) {
 	}
 }
 
+// A row reaches its target only with a figure that is at most the target and has no error. Without a target, or if only
+// peers ran, the row has no verdict.
 func TestNetworkVerdict(t *testing.T) {
 	for name, c := range map[string]struct {
 		target *float64
@@ -102,6 +105,8 @@ func TestNetworkVerdict(t *testing.T) {
 	}
 }
 
+// The best peer has the lowest figure, or the highest where more is better. This library, a peer with failed calls and a
+// peer without a value do not count.
 func TestBestPeer(t *testing.T) {
 	r := row{Figures: map[string]*figure{
 		nameRedlock: {Value: new(1.0)}, nameRedsync: {Value: new(2.0)}, nameRueidislock: {Value: new(3.0)},

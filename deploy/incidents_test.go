@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// In each incident of the file, promtool finds that the listed alerts fire, and no others.
 func TestAlertsOfIncidents(t *testing.T) { play(t, "prometheus/incidents.test.yml") }
 
 func TestEachAlertLinksToItsSection(t *testing.T) {
@@ -25,6 +26,8 @@ func TestEachAlertLinksToItsSection(t *testing.T) {
 	}
 }
 
+// The dashboard's queries for lost leases, refused and cancelled acquires and blocked time give the expected sums when
+// promtool runs them on these series.
 func TestTheDashboardShowsIncidents(t *testing.T) {
 	// At 70m the ranges of both panels for losses begin in missed scrapes. Only the restarted process has a new loss.
 	text := `tests:

@@ -146,6 +146,7 @@ func TestHookKeepsAnInheritedPasswordFromSentinels(t *testing.T) {
 	startTLSGroup(t, password, "").requireFailover(inherited(password)...)
 }
 
+// The hook fails over when the passwords are -a options in REDIS_CLI and SENTINEL_CLI, and prints neither password.
 func TestHookWithPasswordsAsOptions(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -247,6 +247,8 @@ func TestHookEndsInTimeIfTheSentinelsHangAfterItsOrder(t *testing.T) {
 	})
 }
 
+// The hook turns the master into a replica over TLS, with different passwords for server and sentinel, each read from a
+// file.
 func TestHookWithPasswordsAndTLS(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()

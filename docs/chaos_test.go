@@ -162,6 +162,8 @@ func TestChaosLoop_LetsLateGrantTestALibrarysValidity(t *testing.T) {
 	}
 }
 
+// The page's first Python block is a part of the example, the reference has a row for each scenario, and the page names
+// the versions of other libraries that test/interop uses.
 func TestChaosPageIsWhole(t *testing.T) {
 	text := page(t, "docs/chaos-testing.md")
 	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)

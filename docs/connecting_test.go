@@ -21,6 +21,7 @@ func connectingSection(t *testing.T, heading string) string {
 	return section
 }
 
+// Each message that the page quotes for a failed first connection is part of a string literal of the product.
 func TestConnectingQuotesTheProduct(t *testing.T) {
 	var texts []string
 	for _, file := range parseProduct(t, "internal/core") {

@@ -203,6 +203,8 @@ func TestPythonAndGoExcludeEachOther(t *testing.T) {
 	})
 }
 
+// The page's Python lock refuses a TTL of 10.1 s and subtracts the drift from the time left. It raises Expired if the work
+// outlasts that time, and NotAcquired if the TTL leaves none.
 func TestPythonKeepsToItsTime(t *testing.T) {
 	b := startBoth(t, 1)
 	require.Contains(t, b.py.says(`with lock(nodes, "a", ttl=10.1): pass`), "ValueError")
@@ -348,6 +350,8 @@ var traps = map[string]func(t *testing.T, code string){
 	},
 }
 
+// Each row of the table "Common mistakes" has a function in traps, which plays the mistake with the code that the row
+// quotes.
 func TestTrapsOfOtherLanguages(t *testing.T) {
 	testmain.Long(t)
 	_, table, _ := strings.Cut(page(t, languagesPage), "\n### Common mistakes\n")

@@ -139,6 +139,8 @@ func keepFull(t *testing.T, cache *redis.Client) {
 	})
 }
 
+// The commands of the README's section "Chaos-test your own code" run, and find no bugs in the worker.
+//
 //gotest:campaign
 func TestReadmeChaosTest(t *testing.T) {
 	testmain.Long(t)

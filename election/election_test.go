@@ -240,6 +240,8 @@ func TestMaxHoldEndsATerm(t *testing.T) {
 	})
 }
 
+// Leader reports a vacancy as known. Watch yields each leader and each vacancy in order, then an unknown leader once the
+// quorum is gone, and refuses an empty name.
 func TestLeaderAndWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3, quiet())

@@ -40,10 +40,13 @@ func (v *values) Read(_ context.Context, key string) (string, error) {
 	return text, nil
 }
 
+// Values behind a Gate pass the conformance tests of fencetest.
 func TestGate(t *testing.T) {
 	fencetest.Run(t, func(*testing.T) fencetest.Resource { return &values{} })
 }
 
+// A Gate records a token even if the write fails or panics, Raise never lowers it, and Forget drops it. Do refuses a token
+// of zero or above Most.
 func TestGateDetails(t *testing.T) {
 	var g fence.Gate
 	boom := errors.New("boom")
@@ -146,10 +149,13 @@ func (s service) Refused(ctx context.Context, key string, n uint64) error {
 	return errors.Join(err, resp.Body.Close())
 }
 
+// An HTTP service behind Middleware passes the conformance tests of fencetest.
 func TestMiddleware(t *testing.T) {
 	fencetest.Run(t, func(t *testing.T) fencetest.Resource { return newService(t) })
 }
 
+// Middleware answers a write with 428 if its token is missing, 400 if it is invalid and 412 if it is stale, and lets a GET
+// pass. A gate that fails gives a 500 that hides the cause.
 func TestMiddlewareAnswers(t *testing.T) {
 	s := newService(t)
 	for _, c := range []struct {

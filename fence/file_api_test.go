@@ -35,10 +35,12 @@ func (f files) Read(_ context.Context, key string) (string, error) {
 
 func (f files) Reopen(context.Context) (fencetest.Resource, error) { return f, nil }
 
+// Files written with WriteFile pass the conformance tests of fencetest.
 func TestFile(t *testing.T) {
 	fencetest.Run(t, func(t *testing.T) fencetest.Resource { return files{t.TempDir()} })
 }
 
+// WriteFile sets the given mode, fails on a damaged .fence file or a bad path, and leaves no temporary file.
 func TestFileDetails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	require.NoError(t, fence.WriteFile(path, 35, []byte("x"), 0o640))

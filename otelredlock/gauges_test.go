@@ -38,6 +38,8 @@ func gauges(t *testing.T, reader *sdkmetric.ManualReader) map[string]int64 {
 	return got
 }
 
+// The gauges of Watch show the leases and waiters of all its Lockers and which nodes vote, until it is stopped. Watch
+// returns the error of a meter that refuses.
 func TestGauges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdkmetric.NewManualReader()

@@ -139,6 +139,7 @@ func TestOtherServersAreCounted(t *testing.T) {
 	require.EqualValues(t, 1, w.series()["redlock.servers.other redlock.node=b:1"])
 }
 
+// Each acquire ends one span with its outcome. The span of a successful AcquireAll has all the names and no error status.
 func TestSpans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(t)
@@ -252,6 +253,7 @@ func TestNamesWithOddBytes(t *testing.T) {
 	require.Contains(t, w.series(), "redlock.acquire.attempts redlock.name=a?,redlock.outcome=acquired,redlock.shared=false")
 }
 
+// Each control character of a name becomes a question mark, in spans and in metrics.
 func TestNamesWithControlCharacters(t *testing.T) {
 	w := newWatch(t, otelredlock.WithNames(func(name string) string { return name }))
 	const name = "a\x00\n"

@@ -118,6 +118,8 @@ func TestPromredlockHasTheSameSeries(t *testing.T) {
 	}
 }
 
+// With the hooks of both packages on one Locker, in either order, each span ends and promredlock has the same series as
+// otelredlock.
 func TestTracesAndMetricsTogether(t *testing.T) {
 	for _, order := range []string{"traces first", "metrics first"} {
 		t.Run(order, func(t *testing.T) {

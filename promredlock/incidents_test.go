@@ -180,6 +180,7 @@ func TestAJobIsBlockedOnlyByARunOfAnEarlierPeriod(t *testing.T) {
 	})
 }
 
+// Callers that are kept out by a crash pause do not count as blocked.
 func TestACrashPauseIsNoHolder(t *testing.T) {
 	inService(t, "callers with deadlines", func(s *service) {
 		pause := redlock.WithCrashPause(time.Hour)
@@ -217,6 +218,8 @@ func TestALockerWithoutHooksMeasuresNoWaits(t *testing.T) {
 	})
 }
 
+// Callers that wait for a dead, hung or read-only node do not count as blocked. Their cancelled acquires have the reason
+// no_quorum, and none has held.
 func TestAnOutageIsNoHolder(t *testing.T) {
 	for name, fail := range map[string]func(*redlocktest.Node){
 		"dead": (*redlocktest.Node).Kill, "hung": (*redlocktest.Node).Hang, "read-only": (*redlocktest.Node).Demote,

@@ -153,6 +153,8 @@ func everything(t *testing.T, class func(string) string) *promredlock.Metrics {
 	return m
 }
 
+// The metrics can share a pedantic registry with the Go and process collectors. Their own handler serves the same lines
+// without those of Go, and promlint finds no problem in them.
 func TestBesideOtherCollectors(t *testing.T) {
 	for name, class := range map[string]func(string) string{"plain": nil, "classes": prefix} {
 		t.Run(name, func(t *testing.T) {
@@ -193,6 +195,8 @@ func TestLockersKeptApartInOneRegistry(t *testing.T) {
 		`redlock_leases_lost_total{locker="jobs",redlock_reason="taken"} 1`, `redlock_node_votes{locker="orders",redlock_node="mem0"} 1`)
 }
 
+// With a function for classes, the series of acquires and leases have the label redlock_name, and that of renewals does
+// not. Without one, no series has it.
 func TestClassesOfNames(t *testing.T) {
 	requireLines(t, scrape(t, everything(t, prefix)),
 		`redlock_acquire_duration_seconds_count{redlock_name="order",redlock_outcome="acquired",redlock_shared="false"} 1`,
@@ -239,6 +243,7 @@ func TestNamesWithOddBytes(t *testing.T) {
 	})
 }
 
+// Each control character or invalid byte of a name becomes a question mark in the label.
 func TestNamesWithControlCharacters(t *testing.T) {
 	m := promredlock.NewWithNames(func(name string) string { return name })
 	m.Hooks().Lost(redlock.LostEvent{Names: []string{"a\x00\r\xff"}})

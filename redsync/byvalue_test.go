@@ -130,6 +130,8 @@ func TestExtendOfAKeyThatWasDeleted(t *testing.T) {
 	})
 }
 
+// With WithSetNXOnExtend, Extend acquires a lock again under the same value after it expired, was deleted or was unlocked.
+// It fails against another holder and during a quarantine.
 func TestSetNXOnExtend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, nodes := two(t)

@@ -65,6 +65,8 @@ func over(t *testing.T, pools ...redis.Pool) *redsync.Redsync {
 
 type wrapped struct{ goredislib.UniversalClient }
 
+// Over each kind of pool, even that of a closed client, a Mutex locks with a binary value, and another Redsync validates
+// and unlocks by that value.
 func TestPoolsThatWork(t *testing.T) {
 	addr := declared(t)
 	admin, closed := clientOf(t, addr), clientOf(t, addr)
@@ -116,6 +118,8 @@ func TestInvalidPool_FailsEveryCallWithItsReason(t *testing.T) {
 	}
 }
 
+// A Cluster client with RouteByLatency can lock, extend and unlock, alone or beside another pool. The Cluster here has no
+// replicas.
 func TestAClusterThatReadsFromReplicas(t *testing.T) {
 	testmain.Long(t)
 	t.Setenv(testMode, "true")
@@ -168,6 +172,8 @@ func (c namespaced) Eval(ctx context.Context, script string, keys []string, args
 	return c.Client.Eval(ctx, script, []string{"shop:" + keys[0]}, args...)
 }
 
+// A client that adds a prefix to keys is refused with ErrConfig. Lock's error shows both keys, and no lock is left under
+// the plain one.
 func TestAClientThatChangesKeys(t *testing.T) {
 	addr := declared(t)
 	plain, hooked := clientOf(t, addr), clientOf(t, addr)
@@ -213,6 +219,7 @@ func TestADroppedConnectionOfTheProgramsClientCostsATry(t *testing.T) {
 	}
 }
 
+// Fifty Redsyncs over one client do not each open connections of their own.
 func TestOneRedsyncForEachRequest(t *testing.T) {
 	client := clientOf(t, declared(t))
 	connections := func() int {

@@ -67,6 +67,8 @@ func TestANameMayHaveAnyBytes(t *testing.T) {
 	})
 }
 
+// Names with arbitrary bytes can be locked, listed, extended and unlocked on a Cluster, and in cache mode even if their
+// keys are evicted.
 func TestNamesOnRealServers(t *testing.T) {
 	testmain.Long(t)
 	names, cacheMode := locktest.NamesFromData(), redlock.WithCacheMode()

@@ -125,6 +125,8 @@ func TestHowLongLockWaits(t *testing.T) {
 	})
 }
 
+// With two of three nodes dead, Unlock and TryLock fail with ErrNoQuorum, and the errors of TryLock and Valid contain a
+// RedisError.
 func TestServersThatAreSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, nodes := two(t)
@@ -149,6 +151,7 @@ func TestServersThatAreSilent(t *testing.T) {
 	})
 }
 
+// The drift factor applies to the whole expiry: Until is 2 % short of the hour.
 func TestDriftOfALongExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, _ := two(t)
@@ -206,6 +209,7 @@ func TestALongExpiry(t *testing.T) {
 	})
 }
 
+// The largest Duration as an expiry does not overflow: Until is more than nine years away.
 func TestAnExpiryWithoutEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, _ := two(t)
@@ -213,6 +217,8 @@ func TestAnExpiryWithoutEnd(t *testing.T) {
 	})
 }
 
+// After its expiry a Mutex is not valid, and Extend and Unlock fail. Unlock's error contains ErrTaken only once another
+// holds the lock, whose key stays.
 func TestALockThatHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, nodes := two(t)

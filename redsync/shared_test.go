@@ -100,6 +100,8 @@ func TestDroppedMutex_IsCollectedAndKeepsItsKey(t *testing.T) {
 	})
 }
 
+// Close fails the waiting and later Locks of its own Redsync, and spares the Mutex of another over the same nodes. Closing
+// that one too loses the lease, but leaves the key.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newMemory(t, 1)
@@ -118,6 +120,8 @@ func TestClose(t *testing.T) {
 	})
 }
 
+// A server that takes 700 ms is in time by default and with a timeout factor that gives 900 ms, but not with one that
+// gives 300 ms. One that takes 6 s is too slow for the default.
 func TestHowLongAServerMayTake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newMemory(t, 1)

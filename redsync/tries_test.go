@@ -87,6 +87,7 @@ func TestADroppedConnectionCostsEachCallerOneTry(t *testing.T) {
 	})
 }
 
+// Twenty callers of one Redsync begin to Lock while all nodes hang for 30 s, and each acquires the lock in the end.
 func TestCallersShareNoFailedTry(t *testing.T) {
 	onDistantNodes(t, func(w *longLock) {
 		rs := w.process("caller")

@@ -10,6 +10,7 @@ import (
 	"testing"
 )
 
+// findModules finds each directory with a go.mod, however deep, except under .git and testdata.
 func TestModulesAtAnyDepth(t *testing.T) {
 	root := t.TempDir()
 	for _, dir := range []string{".", "bench", "plugs/cron", "plugs/deep/down", ".git/x", "bench/testdata/y", "no/module"} {

@@ -46,6 +46,7 @@ func TestEveryTestHasOnePartThatRunsAllOfIt(t *testing.T) {
 	}
 }
 
+// Each of these tests of the repository is selected by the part that is named beside it.
 func TestTheGateKeepsItsTests(t *testing.T) {
 	found := partsOfTests(listRepository(t))
 	for _, c := range []struct{ folder, test, part string }{

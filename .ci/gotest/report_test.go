@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// The report turns the events of go test -json into exactly this output, and its summary fails if a package failed or a
+// passing test printed a warning.
 func TestReport(t *testing.T) {
 	const (
 		begin = `{"Action":"run","Package":"p","Test":"T"}` + "\n"

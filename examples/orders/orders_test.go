@@ -24,11 +24,13 @@ func TestTheWrongReleaseFreesSomeoneElsesLock(t *testing.T) {
 	require.Equal(t, "nobody", between(io.Discard, false), "although A compared, in its own program")
 }
 
+// A's late release leaves B's lock in place if it compares and deletes in one step.
 func TestTheRightReleaseLeavesIt(t *testing.T) {
 	require.Equal(t, "token-B", overran(io.Discard, true))
 	require.Equal(t, "token-B", between(io.Discard, true))
 }
 
+// A release in time, with the holder's own token, frees the lock.
 func TestOnesOwnTokenFrees(t *testing.T) {
 	require.Equal(t, "nobody", own(io.Discard))
 }

@@ -143,6 +143,7 @@ func TestACrashedServerIsFreedByItsLease(t *testing.T) {
 	})
 }
 
+// The table of the outage shows the last item sold twice under two independent locks, and once where the row decides.
 func TestTheOutageIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

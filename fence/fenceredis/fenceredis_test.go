@@ -53,10 +53,13 @@ func (s server) Read(ctx context.Context, key string) (string, error) {
 // Reopen is another client of the same server.
 func (s server) Reopen(context.Context) (fencetest.Resource, error) { return s, nil }
 
+// Fenced writes to a Redis server pass the conformance tests of fencetest.
 func TestRedis(t *testing.T) {
 	fencetest.Run(t, func(t *testing.T) fencetest.Resource { return newServer(t) })
 }
 
+// Do returns the command's own reply or error, and a StaleError for a stale token. It fails without a command, or if the
+// token's key holds something else.
 func TestRedisReplies(t *testing.T) {
 	s, ctx := newServer(t), t.Context()
 	got, err := fenceredis.Do(ctx, s.c, "n", 35, "INCRBY", "n", 5)
@@ -182,6 +185,8 @@ func (a answering) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
+// Do refuses a command of more than 7000 words and a pipeline. The long command raises no token, and the pipeline stays
+// empty.
 func TestCommandsThatCannotBeFenced(t *testing.T) {
 	s, ctx := newServer(t), t.Context()
 	words := append([]any{"RPUSH", "list"}, slices.Repeat([]any{"x"}, 7000)...)

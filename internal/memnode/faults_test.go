@@ -99,6 +99,8 @@ func TestMoveToTakesWholeKeysOfAPrefix(t *testing.T) {
 	require.Equal(t, time.Second, ttl)
 }
 
+// Refuse fails one operation and RefuseAll fails all, with precedence, until each is lifted with nil. Refused calls count
+// as commands.
 func TestRefusals(t *testing.T) {
 	b := newBench(t)
 	oom, loading := errors.New("OOM command not allowed"), errors.New("LOADING")
@@ -116,6 +118,7 @@ func TestRefusals(t *testing.T) {
 	require.Equal(t, 7, b.Commands())
 }
 
+// Kill ends a session only if both its id and its address match, and never the caller's own.
 func TestClientKill(t *testing.T) {
 	b := newBench(t)
 	victim := b.NewSession()

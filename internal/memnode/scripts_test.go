@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/inspect"
 )
 
+// Acquire writes the lock and its label only if the key is absent, and refuses a TTL below a millisecond.
 func TestAcquire(t *testing.T) {
 	b := newBench(t)
 	c := acquire("k", "a", time.Second)
@@ -26,6 +27,8 @@ func TestAcquire(t *testing.T) {
 	b.absent("new")
 }
 
+// Extend lengthens the caller's lock or adds it again. It does neither for another holder's lock, for a token that was
+// broken, or after NotAfter.
 func TestExtend(t *testing.T) {
 	b := newBench(t)
 	c := backend.Call{Op: backend.Extend, Key: "k", Token: "a", MarkKey: "mark", TTL: 5 * time.Second}
@@ -63,6 +66,7 @@ func TestExtend(t *testing.T) {
 	require.LessOrEqual(t, ttl, time.Second)
 }
 
+// Release deletes only the caller's lock, with its label. With KeepFor both stay for that long.
 func TestRelease(t *testing.T) {
 	b := newBench(t)
 	c := backend.Call{Op: backend.Release, Key: "k", Token: "a", LabelKey: "label"}
@@ -82,6 +86,7 @@ func TestRelease(t *testing.T) {
 	require.Empty(t, b.Keys())
 }
 
+// Break marks the token even if the lock is gone, and deletes the lock and its label only if the lock has that token.
 func TestBreak(t *testing.T) {
 	b := newBench(t)
 	c, mark := inspect.BreakCall("k", "", "a", time.Second), backend.MarkKey("k", "a")
@@ -95,6 +100,8 @@ func TestBreak(t *testing.T) {
 	require.Equal(t, []string{mark}, b.Keys())
 }
 
+// Seal replaces only the expected seal, and starts a quarantine if it has a TTL. Check reports the seal and the
+// quarantine.
 func TestSealAndCheck(t *testing.T) {
 	b := newBench(t)
 	c := backend.Call{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}}
@@ -123,6 +130,7 @@ func TestSealAndCheck(t *testing.T) {
 	require.Equal(t, backend.Reply{Code: backend.OK, Master: true, Replid: b.Replid()}, b.do(check))
 }
 
+// Inspect reports a key's type and TTL, and for a string its value and label. ReadType reports only type and TTL.
 func TestInspectAndReadType(t *testing.T) {
 	b := newBench(t)
 	state := func() inspect.State {
@@ -138,6 +146,7 @@ func TestInspectAndReadType(t *testing.T) {
 	require.Equal(t, inspect.State{Type: "list", TTL: -1}, state())
 }
 
+// Keys lists the matching keys of any type, sorted and without those that have expired.
 func TestScans(t *testing.T) {
 	b := newBench(t)
 	b.Put("redlock:seal:b", "1", 0)

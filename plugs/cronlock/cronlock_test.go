@@ -57,6 +57,7 @@ type late struct {
 
 func (l late) Next(t time.Time) time.Time { return l.Schedule.Next(t.Add(-l.by)).Add(l.by) }
 
+// Three replicas whose ticks are 2 s apart run each tick once if the spread covers them, and three times without a spread.
 func TestOneReplicaPerTick(t *testing.T) {
 	for spread, want := range map[time.Duration]int32{5 * time.Second: 100, 0: 300} {
 		t.Run(fmt.Sprint("spread ", spread), func(t *testing.T) {

@@ -147,6 +147,8 @@ func TestIntervalJobNeedsAnElector(t *testing.T) {
 	}
 }
 
+// Of three electors only the first leads. When it closes, exactly one other leads, and after the second's Locker has
+// closed, the third does.
 func TestElectorPassesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)

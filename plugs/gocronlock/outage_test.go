@@ -18,6 +18,7 @@ func (f *fleet) killAll() {
 	}
 }
 
+// A tick that comes just after all nodes restarted runs once, 12 s late, and is recorded under its own time.
 func TestARunOutlastsARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, "01-02 02:59:55")

@@ -98,6 +98,8 @@ func requireRetry(t *testing.T, want codes.Code, err error) {
 	require.GreaterOrEqual(t, status.Convert(err).Details()[0].(*errdetails.RetryInfo).GetRetryDelay().GetSeconds(), int64(1))
 }
 
+// Unary runs a handler under the lock that its request names, or under none for an empty name. A held lock gives Aborted,
+// a name that is too long InvalidArgument, and a lost quorum Unavailable.
 func TestUnary(t *testing.T) {
 	l, nodes := redlocktest.NewLocker(t, 3)
 	began, end := make(chan struct{}), make(chan struct{})
@@ -136,6 +138,7 @@ func TestUnary(t *testing.T) {
 	requireRetry(t, codes.Unavailable, check("other"))
 }
 
+// Stream holds the lock while the handler runs, so a second stream gets Aborted. The first gets the handler's own status.
 func TestStream(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	end := make(chan struct{})

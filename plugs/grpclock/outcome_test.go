@@ -57,6 +57,8 @@ var callers = map[string]caller{
 	},
 }
 
+// In each cell the client gets the handler's own code, or Aborted with a retry if the verdict is Stopped. After any error,
+// a retry on another Locker runs the handler again.
 func TestOutcomes(t *testing.T) {
 	own := map[outcometest.Act]codes.Code{
 		outcometest.Succeeds: codes.OK, outcometest.Fails: codes.Unknown, outcometest.Stops: codes.Canceled, outcometest.Panics: codes.Internal,

@@ -101,6 +101,8 @@ func TestARetryMayDifferOnlyInItsMultipartBoundaries(t *testing.T) {
 	}
 }
 
+// A form that is sent again with another boundary counts as the same request, also if only a receipt was stored: it gets
+// 410.
 func TestARebuiltUploadGetsItsReceipt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)

@@ -38,6 +38,8 @@ func post(h http.Handler, target, body string, header ...string) *httptest.Respo
 
 func byPath(r *http.Request) string { return strings.TrimPrefix(r.URL.Path, "/") }
 
+// OneAtATime serves a request under its lock, and answers another for that lock with 409 or lets it wait. A name that is
+// too long gets 400, and a quarantine or a closed Locker 503.
 func TestOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 3)
@@ -112,6 +114,8 @@ func counting(status int) http.HandlerFunc {
 // alice is who sends requests, unless they say otherwise.
 func alice(r *http.Request) string { return cmp.Or(r.Header.Get("User"), "alice") }
 
+// Idempotent replays the answer to a repeated request, and refuses another request under the same key, a long key and a
+// large body. Another user's request, one without a key and a GET all reach the handler.
 func TestIdempotent(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	h := httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice)(counting(http.StatusCreated))

@@ -61,6 +61,8 @@ func TestAReplayNeedsTheSamePasswordButNotTheSameToken(t *testing.T) {
 	}
 }
 
+// RequireKey refuses a POST without a key, but no GET, and MaxRequestBytes refuses a larger body. An answer above
+// MaxAnswerBytes is sent in full once, and its retry gets 410 with the first status and Location.
 func TestOptions(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
 	options := httplock.Options{RequireKey: true, MaxRequestBytes: 200, MaxAnswerBytes: 100}
@@ -164,6 +166,8 @@ func TestAnAnswerThatTheStoreRefusesIsNotRepeated(t *testing.T) {
 	})
 }
 
+// The store refuses an answer at first and then recovers. Once the answer has expired, the same key is served anew, so its
+// lock was released.
 func TestALateWriteFreesTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)

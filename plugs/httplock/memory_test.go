@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
+// Each answer is kept for an hour from its own Put, and no longer.
 func TestMemoryForgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := httplock.NewMemory(time.Hour)

@@ -75,6 +75,8 @@ func onStage(stage *outcometest.Stage, failure int) http.HandlerFunc {
 	}
 }
 
+// In each cell the client gets the handler's own status, none after a panic, or 503 with Retry-After if the verdict is
+// Stopped. A retry on another Locker succeeds, and is a replay only if Idempotent saw a success.
 func TestOutcomes(t *testing.T) {
 	for _, kind := range []string{"OneAtATime", "Idempotent"} {
 		for _, cell := range outcometest.Cells() {

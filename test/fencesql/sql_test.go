@@ -62,12 +62,14 @@ func read(ctx context.Context, db *sql.DB, query, key string) (value string, err
 	return value, err
 }
 
+// A table behind fence.SQL passes the conformance tests of fencetest on each database, at its default isolation.
 func TestSQL(t *testing.T) {
 	on(t, usual(), func(t *testing.T, d database) {
 		fencetest.Run(t, func(t *testing.T) fencetest.Resource { return openGated(t, d) })
 	})
 }
 
+// A table behind fence.SQL passes the conformance tests of fencetest at the isolations that TestSQL leaves out.
 func TestSQLAtEveryIsolation(t *testing.T) {
 	testmain.Long(t)
 	on(t, every()[len(usual()):], func(t *testing.T, d database) {
@@ -116,6 +118,8 @@ func (r *rows) Read(ctx context.Context, key string) (string, error) {
 // Reopen is the same database, as another process would see it.
 func (r *rows) Reopen(context.Context) (fencetest.Resource, error) { return r, nil }
 
+// A table that keeps the fencing token in each row, and compares it in the UPDATE, passes the conformance tests of
+// fencetest.
 func TestRows(t *testing.T) {
 	databases := usual()
 	if testmain.Short(t) {

@@ -157,6 +157,8 @@ func TestAnswersAreThoseWithoutTheLock(t *testing.T) {
 	}
 }
 
+// In each framework, a handler that finishes after its lock was lost keeps its answer, which Idempotent replays. One that
+// stops gives 503, and the retry runs anew.
 func TestALostLock(t *testing.T) {
 	for name, app := range apps {
 		for _, a := range []act{pays, stops} {
@@ -234,6 +236,8 @@ func TestAReturnedErrorIsAFailedRun(t *testing.T) {
 	}
 }
 
+// However a Gin handler writes its answer, the client gets the same under Idempotent as without it, first and in the
+// replay. This holds with the middleware inside the engine and around it.
 func TestGinsWaysToAnswer(t *testing.T) {
 	for name, handler := range map[string]gin.HandlerFunc{
 		"a status is replaced": func(c *gin.Context) { c.Status(http.StatusOK); c.JSON(http.StatusNotFound, "no") },

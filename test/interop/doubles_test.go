@@ -194,6 +194,7 @@ func TestDoublesAskTheSentinelOnce(t *testing.T) {
 	require.Equal(t, 1, d.sentinel.TotalConnectionCount())
 }
 
+// Nothing panics or hangs, whether the Locker or the doubles close first, even with an acquire under way.
 func TestDoublesCloseInAnyOrder(t *testing.T) {
 	testmain.Long(t)
 	for name, nodes := range handOvers {
@@ -247,6 +248,7 @@ func TestDoublesDoNotHideASeal(t *testing.T) {
 	}
 }
 
+// In test mode, Do works on a miniredis with TLS and a user's password, addressed as a server or as a Cluster.
 func TestDoublesOverTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()
@@ -261,6 +263,8 @@ func TestDoublesOverTLS(t *testing.T) {
 	}
 }
 
+// With REDLOCK_UNSAFE_TEST_MODE, a Mutex locks, excludes another and unlocks on the doubles, addressed as a server, a
+// Cluster or a Sentinel group.
 func TestDoublesInPackageRedsync(t *testing.T) {
 	t.Setenv("REDLOCK_UNSAFE_TEST_MODE", "true")
 	defer slog.SetDefault(slog.Default())

@@ -181,6 +181,7 @@ var programs = map[string]struct {
 	}, "[ok taken ok taken]"},
 }
 
+// Each program sees the same expected results and retry delays with the original redsync and with this module's.
 func TestBothLibrariesThroughFaults(t *testing.T) {
 	testmain.Long(t)
 	for name, program := range programs {

@@ -106,6 +106,7 @@ func TestMiniredisLocksAndShowsTheHolder(t *testing.T) {
 	require.ErrorIs(t, lease.Extend(m.ctx, time.Hour), redlock.ErrLost)
 }
 
+// After a flush or a restart of miniredis the lock can be acquired at once, and the fencing token still rises.
 func TestMiniredisFlushedAndRestarted(t *testing.T) {
 	m := startMini(t)
 	l := m.locker(redlock.WithFencing(), redlock.WithLogger(slog.New(slog.DiscardHandler)))
@@ -160,6 +161,7 @@ func TestMiniredisWaitersTakeTurns(t *testing.T) {
 	}
 }
 
+// A waiter that gave up and closed its Locker does not keep the next caller from the released lock.
 func TestMiniredisWaiterThatGivesUp(t *testing.T) {
 	m := startMini(t)
 	a, b := m.locker(), m.locker()
@@ -170,6 +172,7 @@ func TestMiniredisWaiterThatGivesUp(t *testing.T) {
 	m.must(m.locker().TryAcquire(m.ctx, "job"))
 }
 
+// On miniredis two readers share a lock and keep a writer waiting, and a semaphore of two permits admits only two.
 func TestMiniredisReadersAndPermits(t *testing.T) {
 	m := startMini(t)
 	a, b := m.locker(), m.locker()
@@ -192,6 +195,8 @@ func TestMiniredisReadersAndPermits(t *testing.T) {
 	m.must(theirs.TryAcquire(m.ctx))
 }
 
+// Over three miniredis servers, leases of one or two names are acquired, extended and released, with rising fencing
+// tokens.
 func TestMiniredisThreeServers(t *testing.T) {
 	m := startMini(t)
 	nodes, err := redlock.ParseNodes(m.Addr(), miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr())
@@ -207,6 +212,7 @@ func TestMiniredisThreeServers(t *testing.T) {
 	}
 }
 
+// On miniredis, another Locker can redeem a lease's ticket and release the lock.
 func TestMiniredisTickets(t *testing.T) {
 	m := startMini(t)
 	ticket, err := m.must(m.locker().TryAcquire(m.ctx, "job")).Ticket(m.ctx, time.Minute)
@@ -214,6 +220,7 @@ func TestMiniredisTickets(t *testing.T) {
 	require.NoError(t, m.must(m.locker().Redeem(m.ctx, ticket)).Release(m.ctx))
 }
 
+// On miniredis the second candidate leads once the first is done, and Leader names each during its term.
 func TestMiniredisElection(t *testing.T) {
 	m := startMini(t)
 	a, b := m.locker(redlock.WithLabel("a")), m.locker(redlock.WithLabel("b"))

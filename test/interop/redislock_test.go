@@ -229,6 +229,8 @@ func ownTokens(p pair) {
 	p.requireHeld("passed on")
 }
 
+// Each row of the table for redislock in docs/redsync.md has a function in redislockRows, which plays it with both
+// libraries on one server.
 func TestTheTableForRedislock(t *testing.T) {
 	page, err := os.ReadFile("../../docs/redsync.md")
 	require.NoError(t, err)

@@ -42,6 +42,7 @@ func TestOnlyAnUnchangedSearchIsSkipped(t *testing.T) {
 	require.Contains(t, broken.counterexample, "counted")
 }
 
+// A kept result whose file was truncated counts as not found.
 func TestADamagedMemoryRecallsNothing(t *testing.T) {
 	earlier := memory(t.TempDir())
 	earlier.keep("key", output{Report: "errors: 0"})

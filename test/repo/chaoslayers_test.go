@@ -38,6 +38,7 @@ func (g graph) upwardInEngine() (bad []string) {
 	return bad
 }
 
+// Each package of the chaos engine is in engineLayers, and imports from the engine only the layers before its own.
 func TestChaosImportsRunDown(t *testing.T) {
 	for _, bad := range listDeps(t, "linux", engine).upwardInEngine() {
 		t.Errorf("%s\nA lower package knows no scenario: tell it what to do, as testbed.Spec does.", bad)

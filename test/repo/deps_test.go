@@ -122,6 +122,8 @@ func (g graph) offences(root string) []string {
 	return bad
 }
 
+// On each system, the root package's build reaches only the standard library, the listed modules and, of this module,
+// internal/core.
 func TestDependencies(t *testing.T) {
 	for _, goos := range []string{"linux", "darwin", "windows"} {
 		t.Run(goos, func(t *testing.T) {
@@ -227,6 +229,8 @@ var pureFiles = map[string][]string{
 	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "holders"},
 }
 
+// The files of pureFiles use no goroutine, channel or clock. They import neither net nor os, and beside the standard
+// library only what is listed for them.
 func TestPureFiles(t *testing.T) {
 	for pattern, allowed := range pureFiles {
 		files, err := filepath.Glob(pattern)
@@ -275,6 +279,8 @@ func (g graph) upward() (bad []string) {
 	return bad
 }
 
+// Each package of internal/core in the root's build is in layers, and imports from this module only the layers before its
+// own.
 func TestImportsRunDown(t *testing.T) {
 	g := listDeps(t, "linux", self)
 	for _, bad := range g.upward() {

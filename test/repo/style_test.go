@@ -210,6 +210,7 @@ func receiverOf(d ast.Decl) (name, ofType string) {
 	return f.Recv.List[0].Names[0].Name, strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")
 }
 
+// No Go file of the repository, outside testdata, bin and vendor, breaks a rule that breaches checks.
 func TestStyleRules(t *testing.T) {
 	files := 0
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {

@@ -28,6 +28,8 @@ var searchScopes = map[string][]searchScope{
 	"long":  {{ttls: []uint8{2}, forgetful: 3}, {ttls: []uint8{3}, forgetful: 1}, {ttls: []uint8{2}, forgetful: 1, refusals: true}},
 }
 
+// No protocol.State that is reachable within the scopes chosen by -search has a violation.
+//
 //gotest:compute
 func TestSearch(t *testing.T) {
 	testmain.Long(t)

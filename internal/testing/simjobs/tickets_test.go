@@ -11,6 +11,9 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// [Tickets] finds no violation under faults, and more than a quarter of the tickets are redeemed. In the long form, each
+// listed event must also occur.
+//
 //gotest:compute
 func TestTicketsOfHours(t *testing.T) {
 	set := TicketSettings{Tickets: testmain.Share(t, 150)}

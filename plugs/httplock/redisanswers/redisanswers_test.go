@@ -22,6 +22,8 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
+// Get returns nil for an unknown key, exactly what Put stored for a known one, and an error if the server is down. The key
+// has the store's TTL.
 func TestAnswers(t *testing.T) {
 	testmain.NeedRedis(t)
 	server, err := redisproc.Start(t.Context(), redisproc.Options{})
@@ -110,8 +112,10 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 	}
 }
 
+// Past the limit of bytes, answers shrink to receipts (410). At the limit of keys, a new key gets ErrFull.
 func TestLimits(t *testing.T) { playLimits(t, newClient(t)) }
 
+// On a Cluster the limits hold as in TestLimits, and each namespace has its own.
 func TestLimitsOnACluster(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// A list gives one node for each server, endpoint, Cluster or Sentinel group. The addresses of a Cluster or a group stay
+// together.
 func TestParseNodes(t *testing.T) {
 	for list, want := range map[string][]node{
 		"a:1,b:2":                         {{addrs: []string{"a:1"}}, {addrs: []string{"b:2"}}},

@@ -24,6 +24,8 @@ func instrument(t *testing.T, text string) (string, error) {
 	return string(instrumented), nil
 }
 
+// Instrumenting replaces mutexes, channel operations, map order, random numbers and time.Now with those of package
+// interleave. Comments stay, and lines keep their numbers.
 func TestPackage(t *testing.T) {
 	const text = `package a
 
