@@ -124,7 +124,7 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 
 // A run that is cancelled amid its faults returns the cause of the cancellation.
 // TestMain checks that no goroutine is left.
-func TestACancelledRunLeavesNothingBehind(t *testing.T) {
+func TestRun_ReturnsTheCauseOfItsCancellation(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -16,7 +16,7 @@ import (
 
 // With a REDLOCK_TTL of 30 minutes and no REDLOCK_MAX_TTL, run sets a key that lasts that long, and the other commands listed
 // succeed.
-func TestEveryCommandTakesALongTTL(t *testing.T) {
+func TestCommands_TakeALongTTL(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	f.env = f.withoutTTLs("REDLOCK_TTL=30m")

@@ -82,7 +82,7 @@ func (p *provider) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.U
 }
 
 // Dial logs in with the credentials of a streaming provider. It subscribes once, and leaves no subscription behind.
-func TestRenewedCredentialsReachTheServer(t *testing.T) {
+func TestStreamingProvider_LogsInAndIsUnsubscribed(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "requirepass", "token").Err())
 	var p provider

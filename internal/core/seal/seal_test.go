@@ -47,7 +47,7 @@ func TestSealText(t *testing.T) {
 }
 
 // The quarantine is the max TTL plus 1 % plus 2 s.
-func TestQuarantineOutlastsEveryLease(t *testing.T) {
+func TestQuarantine_IsTheMaxTTLPlusAMargin(t *testing.T) {
 	require.Equal(t, 12100*time.Millisecond, Quarantine(10*time.Second))
 	require.Equal(t, 3010*time.Millisecond, Quarantine(time.Second))
 }
