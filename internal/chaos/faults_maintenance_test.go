@@ -25,7 +25,7 @@ type maintenance struct {
 	r *run
 }
 
-// runMaintenance is a run with clients, whose faults are made by work.
+// runMaintenance is a run with clients, whose faults are made by work. It requires that the run's verdict is Clean.
 func runMaintenance(t *testing.T, c Config, work func(maintenance)) {
 	t.Helper()
 	testmain.Long(t)
@@ -127,9 +127,17 @@ func (d maintenance) groupServers() []string {
 	return addrs
 }
 
-// cluster demands that the Cluster has so many shards, and whether the first shard has the first slot. It returns the
+// firstSlot says whether the shard of the first vote serves slot 0.
+type firstSlot bool
+
+const (
+	firstSlotAtHome firstSlot = true
+	firstSlotMoved  firstSlot = false
+)
+
+// requireCluster requires that the Cluster has so many shards, and that slot 0 is where slot says. It returns the
 // addresses of all servers.
-func (d maintenance) cluster(shards int, hasFirstSlot bool) (addrs []string) {
+func (d maintenance) requireCluster(shards int, slot firstSlot) (addrs []string) {
 	master := d.master()
 	info, err := master.ClusterInfo(d.t.Context()).Result()
 	require.NoError(d.t, err)
@@ -137,7 +145,7 @@ func (d maintenance) cluster(shards int, hasFirstSlot bool) (addrs []string) {
 
 	nodes, err := master.ClusterNodes(d.t.Context()).Result()
 	require.NoError(d.t, err)
-	require.Equal(d.t, hasFirstSlot, regexp.MustCompile(`myself.* connected 0-`).MatchString(nodes), nodes)
+	require.Equal(d.t, slot == firstSlotAtHome, regexp.MustCompile(`myself.* connected 0-`).MatchString(nodes), nodes)
 	for line := range strings.Lines(nodes) {
 		addr, _, _ := strings.Cut(strings.Fields(line)[1], "@")
 		addrs = append(addrs, addr)
@@ -145,9 +153,11 @@ func (d maintenance) cluster(shards int, hasFirstSlot bool) (addrs []string) {
 	return addrs
 }
 
-func TestMaintenanceOfMasters(t *testing.T) { runMaintenance(t, Config{}, maintenance.backups) }
+func TestMaintenanceOfMasters_LeavesTheVerdictClean(t *testing.T) {
+	runMaintenance(t, Config{}, maintenance.backups)
+}
 
-func TestMaintenanceOfSentinelGroups(t *testing.T) {
+func TestMaintenanceOfSentinelGroups_LeavesTheVerdictClean(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	runMaintenance(t, Config{Deployment: testbed.Sentinel, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
@@ -156,16 +166,16 @@ func TestMaintenanceOfSentinelGroups(t *testing.T) {
 	})
 }
 
-func TestMaintenanceOfACluster(t *testing.T) {
+func TestMaintenanceOfACluster_LeavesTheVerdictClean(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	runMaintenance(t, Config{Deployment: testbed.Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
 		require.Empty(t, d.inject(fault.AddMaster))
-		servers := d.cluster(4, false)
+		servers := d.requireCluster(4, firstSlotMoved)
 		require.Len(t, d.r.testbed.ReplicationIDs(t.Context()), 4, "the added shard is watched, too")
 		d.upgrade(servers)
 		require.Empty(t, d.inject(fault.RemoveMaster))
-		d.cluster(3, true)
+		d.requireCluster(3, firstSlotAtHome)
 	})
 }

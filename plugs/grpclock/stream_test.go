@@ -157,8 +157,9 @@ func TestNothingIsSentWithoutTheLock(t *testing.T) {
 }
 
 // The response to an upload stands if the handler had read all of it, and only then.
-func TestAnUploadThatLosesItsLock(t *testing.T) {
-	for _, whole := range []bool{true, false} {
+func TestUploadThatLosesItsLock_KeepsItsResponseOnlyIfFullyRead(t *testing.T) {
+	const fullyRead, stillReading = true, false
+	for _, whole := range []bool{fullyRead, stillReading} {
 		synctest.Test(t, func(t *testing.T) {
 			l, _ := redlocktest.NewLocker(t, 1)
 			sent := make(chan error, 1)

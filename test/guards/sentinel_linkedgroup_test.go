@@ -67,9 +67,17 @@ func (g *linkedGroups) listedBy(addr string) []string {
 	return otherSentinels
 }
 
-// besideLinkedGroup lets a rival try a lock that is held on our master. A rival that isRunning has used its group before
-// the two have met.
-func besideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *sentinel.Group, isRunning bool) (violation string) {
+// rivalStart says whether a rival first uses its group before or after the sentinels of the two groups have met.
+type rivalStart int
+
+const (
+	startsBeforeTheyMeet rivalStart = iota
+	startsAfterTheyMeet
+)
+
+// violationBesideLinkedGroup lets a rival try a lock that is held on our master. It returns a violation if the rival acquires
+// the lock too, and otherwise "".
+func violationBesideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *sentinel.Group, start rivalStart) (violation string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
@@ -80,7 +88,7 @@ func besideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *sentinel.Group
 
 		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(mems)}
 		rival := overClient(t, groupOn(wire))
-		if isRunning {
+		if start == startsBeforeTheyMeet {
 			_, err = rival.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrHeld)
 		}
@@ -108,7 +116,9 @@ func groupOfFailoverClient(wire sentinel.Wire) *sentinel.Group {
 	return sentinel.HeardOn(new(ledServer).announce(helloOf(0, 0, "g"), helloOf(1, 1, "g"), helloOf(2, 2, "g")), wire)
 }
 
-func scenarioLinkedGroups(t *testing.T) string { return besideLinkedGroup(t, groupOfOneSeed, false) }
+func scenarioLinkedGroups(t *testing.T) string {
+	return violationBesideLinkedGroup(t, groupOfOneSeed, startsAfterTheyMeet)
+}
 
 func TestLinkedGroup_IsReportedByCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -123,15 +133,16 @@ func TestLinkedGroup_IsReportedByCheck(t *testing.T) {
 	})
 }
 
-func TestLinkedGroup_MisleadsNoKindOfClient(t *testing.T) {
-	require.Empty(t, besideLinkedGroup(t, groupOfOneSeed, true), "a running client")
-	require.Empty(t, besideLinkedGroup(t, groupOfOneSeed, false), "a new client")
-	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, true), "a running failover client")
-	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, false), "a new failover client")
+func TestLinkedGroup_NoKindOfClientAcquiresAHeldLock(t *testing.T) {
+	require.Empty(t, violationBesideLinkedGroup(t, groupOfOneSeed, startsBeforeTheyMeet), "a running client")
+	require.Empty(t, violationBesideLinkedGroup(t, groupOfOneSeed, startsAfterTheyMeet), "a new client")
+	require.Empty(t, violationBesideLinkedGroup(t, groupOfFailoverClient, startsBeforeTheyMeet), "a running failover client")
+	require.Empty(t, violationBesideLinkedGroup(t, groupOfFailoverClient, startsAfterTheyMeet), "a new failover client")
 }
 
-// A failed lookup makes such a client listen for its sentinels again, and forget their last reports.
-func TestLinkedGroup_GetsNoFailoverClientInAnOutage(t *testing.T) {
+// While our sentinels are down, a failover client has no quorum, and writes nothing to the other group's master. That holds
+// although a failed lookup makes the client listen for its sentinels again, and forget their last reports.
+func TestLinkedGroup_IsNotFollowedByAFailoverClientInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(mems)}

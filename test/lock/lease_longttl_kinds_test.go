@@ -112,7 +112,8 @@ func TestLongKinds_HaveOneHolderThroughARollingRestart(t *testing.T) {
 		require.NoError(t, h.lease.Release(h.ctx))
 		next, err := h.rival(100 * time.Millisecond)
 		require.NoError(t, err)
-		if h.lease.Fence() > 0 {
+		if h.kind.name == "fencing" {
+			require.Positive(t, h.lease.Fence())
 			require.Greater(t, next.Fence(), h.lease.Fence())
 		}
 	})
@@ -233,7 +234,7 @@ func TestLongKinds_AReaderThatLeftKeepsNoWriterOut(t *testing.T) {
 				time.Sleep(ttl - time.Second)
 				var held *redlock.QuorumError
 				require.ErrorAs(t, errOf(writer.TryAcquire(w.ctx, "x")), &held)
-				require.InDelta(t, time.Second, held.RetryAfter, float64(time.Second))
+				require.InDelta(t, time.Second, held.RetryAfter, float64(50*time.Millisecond))
 				time.Sleep(2 * time.Second)
 				require.NoError(t, errOf(writer.TryAcquire(w.ctx, "x")))
 			})
@@ -241,7 +242,7 @@ func TestLongKinds_AReaderThatLeftKeepsNoWriterOut(t *testing.T) {
 	}
 }
 
-// Neither a run record, a crash marker nor a min hold may remain of a lease that no caller got.
+// A lease that no caller got leaves no key of a lock, and no run record, crash marker or min hold that refuses the next caller.
 func TestLongKinds_AnAttemptThatCannotLengthenLeavesNothing(t *testing.T) {
 	for _, k := range slices.Concat(kindsWithTTL, []kind{
 		plainKind.with("job without rerun", redlock.WithOncePer(time.Hour)), plainKind.with("min hold", redlock.WithMinHold(time.Minute)),
@@ -252,6 +253,8 @@ func TestLongKinds_AnAttemptThatCannotLengthenLeavesNothing(t *testing.T) {
 			require.ErrorIs(t, errOf(k.acquire(w.ctx, a, withKindsTTL, redlock.WithoutRenewal(), redlock.WithWait(0))), redlock.ErrNoQuorum)
 			time.Sleep(time.Second)
 			w.gone("lock:" + hot)
+			w.gone("lock:other") // the multi-lock's second name
+
 			w.mems.Refuse(backend.Extend, nil)
 			require.NoError(t, errOf(k.acquire(w.ctx, b, withKindsTTL, redlock.WithWait(0))))
 		})
@@ -265,5 +268,9 @@ func TestLongKinds_TheLabelLastsAsLongAsTheLock(t *testing.T) {
 		require.NoError(t, crashes.Close())
 		time.Sleep(kindsTTL - time.Second)
 		require.Equal(t, "host 1", statusOf(t, w.process(), "x").Label)
+
+		time.Sleep(time.Second + 100*time.Millisecond)
+		w.gone("lock:x")
+		w.gone("redlock:l:lock:x")
 	})
 }

@@ -97,7 +97,7 @@ func (v *version1) counts(t *testing.T, r *backend.Reply, now time.Time) bool {
 
 // Clients of both versions exclude each other at the master of a Sentinel group, whoever
 // sealed it, also after a failover; and neither shuts the other out.
-func TestClientsOfVersion1(t *testing.T) {
+func TestClientsOfVersion1_ShareLocksWithThisVersion(t *testing.T) {
 	for name, oldFirst := range map[string]bool{"sealed by version 1": true, "sealed by this version": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -130,10 +130,16 @@ func TestClientsOfVersion1(t *testing.T) {
 				old := newVersion1(t, mems[0], l)
 				seal(old)
 				time.Sleep(old.q + time.Second)
-				for range 3 { // also while the seal is written anew
+
+				// This version rewrites a seal of version 1 during these rounds. Its own seal has its final text before them.
+				before, _, _ := mems[0].Get("redlock:seal:lock:")
+				for range 3 {
 					both(old)
 					time.Sleep(old.q)
 				}
+				after, _, _ := mems[0].Get("redlock:seal:lock:")
+				require.Equal(t, oldFirst, after != before, "the seal was %q, and is %q", before, after)
+				require.Contains(t, after, "|+0|", "the seal has a term, and its quarantine is over")
 
 				// After a failover the new master is in quarantine for both versions, and then they exclude each other there.
 				mems[1].Restore(mems[0].Snapshot())
@@ -157,11 +163,16 @@ func TestClientsOfVersion1(t *testing.T) {
 
 // Clients of version 2 say nothing of their lists, and mind nothing that others say: nobody is warned
 // of them, they exclude each other, and Init takes a node for new on which only a list stands.
-func TestClientsOfVersion2(t *testing.T) {
+func TestClientsOfVersion2_ShareLocksAndCauseNoWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
+		all := locktest.MemNodes(4)
+		mems := all[:3]
 		old := locktest.OverMem(t, mems)
-		locktest.StopListWatch(old)
+		oldWithOtherList := locktest.OverMem(t, []*memnode.Node{all[0], all[1], all[3]})
+		locktest.StopListWatch(old, oldWithOtherList)
+
+		// The client of this version holds x, and fails the test if it ever warns. It would warn of the other list if that
+		// were published.
 		h := calm(t, "x", locktest.NodesAt(mems, 0, 1, 2))
 		for range 5 {
 			_, err := old.TryAcquire(t.Context(), "x")
@@ -171,11 +182,13 @@ func TestClientsOfVersion2(t *testing.T) {
 				require.ErrorIs(t, err, redlock.ErrHeld)
 				return nil
 			}))
+			require.NoError(t, oldWithOtherList.Do(t.Context(), "z", func(context.Context) error { return nil }))
 			time.Sleep(nodeset.ListsEvery)
 		}
 
 		require.Empty(t, strangers(t, locktest.NodesAt(mems, 0, 1, 2)))
 		require.NoError(t, h.Close())
+		require.NoError(t, oldWithOtherList.Close())
 		time.Sleep(10 * time.Second)
 
 		// Only the key of the lists is left on each server, so Init takes the servers for new.

@@ -2,6 +2,7 @@ package testmain
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -36,13 +37,20 @@ func TestAWarningIsShownWithAFailure(t *testing.T) {
 
 func TestTheEndOfALongLogIsKept(t *testing.T) {
 	var said heldBack
-	line := []byte(strings.Repeat("x", 1023) + "\n")
-	for range 100 {
-		_, _ = said.Write(line)
+	const lineSize = 1024
+	var lines []string
+	for i := range 100 {
+		lines = append(lines, fmt.Sprintf("%0*d\n", lineSize-1, i))
 	}
-	_, _ = said.Write([]byte("last\n"))
+	lines = append(lines, "last\n")
+	for _, line := range lines {
+		_, _ = said.Write([]byte(line))
+	}
+
+	// The long lines alone would fill the space exactly, so the short one displaces one of them.
+	kept := lines[len(lines)-heldBackSize/lineSize:]
 	var out bytes.Buffer
 	said.show(&out)
 	require.LessOrEqual(t, out.Len(), heldBackSize)
-	require.True(t, strings.HasSuffix(out.String(), "last\n"))
+	require.Equal(t, strings.Join(kept, ""), out.String())
 }
