@@ -188,7 +188,7 @@ func TestChaos_RefusesBadFlags(t *testing.T) {
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			var args []string
-			for _, word := range strings.Fields(c.line) {
+			for word := range strings.FieldsSeq(c.line) {
 				args = append(args, cmp.Or(lists[word], word))
 			}
 
