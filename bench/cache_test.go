@@ -7,8 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// TestCache uses volatile-ttl, which evicts the locks before any other key.
-func TestCache(t *testing.T) {
+// The servers use volatile-ttl, which evicts the locks before any other key.
+func TestCacheMode_GrantsWithoutOverlapUnderEviction(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	c := cacheCell{client: nameCacheMode, policy: "volatile-ttl", nodes: 1}

@@ -243,7 +243,7 @@ func TestNamesWithOddBytes(t *testing.T) {
 	})
 }
 
-// Each control character or invalid byte of a name becomes a question mark in the label.
+// Each control character of a name, and each run of invalid bytes, becomes one question mark in the label.
 func TestNamesWithControlCharacters(t *testing.T) {
 	m := promredlock.NewWithNames(func(name string) string { return name })
 	m.Hooks().Lost(redlock.LostEvent{Names: []string{"a\x00\r\xff"}})

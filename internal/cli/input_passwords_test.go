@@ -145,7 +145,7 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 	require.NotContains(t, r.out, "PASSWORD")
 }
 
-func TestAChildGetsItsVariablesInOrderAndNoListWithAPassword(t *testing.T) {
+func TestForChild_SortsVariablesAndWithholdsListsWithPasswords(t *testing.T) {
 	var env []string
 	for _, name := range "ABCDEFGHIJKLMNOP" {
 		env = append(env, string(name)+"=1")

@@ -78,7 +78,8 @@ func TestHandOver_PassesInOrderAmongHundreds_OnRedis(t *testing.T) {
 	p50(t, "from grant to grant", w.gaps())
 }
 
-// A hand-over depends on what is asked of the nodes, and on no other option.
+// A waiter is handed the lease only if its TTL, label, renewal and fencing match the holder's. Its reentry, backoff,
+// min hold and max hold do not matter.
 func TestHandOver_NeedsTheSameLeaseOptions(t *testing.T) {
 	for name, c := range map[string]struct {
 		option     redlock.LockOption
@@ -203,7 +204,7 @@ func TestAcquire_DoesNotContendWithItsOwnProcess(t *testing.T) {
 	})
 }
 
-func TestHandOver_ExtendsAShortLease(t *testing.T) {
+func TestHandOver_RenewsALeaseThatWasNotConfirmedLately(t *testing.T) {
 	inWorld(t, setup{delay: rack / 2}, func(t *testing.T, w *world) {
 		a := w.process()
 		held := acquire(t, a, "x", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
@@ -304,6 +305,7 @@ func TestHandOver_EndsAfterALongHoldIfAnOlderClientWaits(t *testing.T) {
 	})
 }
 
+// Holds of two round trips fit into a process's turn of 20, so each process uses all its hand-overs although the other waits.
 func TestHandOver_GoesOnWhileItSavesTime(t *testing.T) {
 	atEachDistance(t, func(t *testing.T, w *world) {
 		for who, l := range w.processes(2) {
