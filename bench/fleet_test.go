@@ -17,8 +17,12 @@ import (
 func TestFleet(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
+	// A healthy Locker's only new connections are its probes. A probe is due after 2 s, but waits for the next call, which
+	// may come a second later. So probes may be 3 s apart, and the healthy figures need longer than that.
+	const healthySeconds = 4
 	p := tiny()
-	p.fleet = fleetPlan{processes: 4, keyBits: ecdsaBits, ramp: 1, settle: 1, healthy: 2, steady: 1, limit: 40}
+	p.fleet = fleetPlan{processes: 4, keyBits: ecdsaBits, ramp: 1, settle: 1, healthy: healthySeconds, steady: 1, limit: 40}
 
 	report, err := p.runFleet(t.Context(), regexp.MustCompile("endpoint/stall/redlock"))
 	if err != nil {
