@@ -200,14 +200,16 @@ func scenarioOthersUnaddressed(t *testing.T) string {
 	})
 }
 
-// scenarioSwappedNames: the addresses of two masters lead to each other for a while.
-func scenarioSwappedNames(t *testing.T) (violation string) {
+// scenarioAddressLeadsToAnotherMaster: a master's address leads to another master for a while. No address leads to the
+// first one meanwhile, or the client might find it there by its node ID, and would not need the link that is misled.
+func scenarioAddressLeadsToAnotherMaster(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNeighbours(t)
 		l := n.runningClient(locktest.FakeAddr(2))
-		heal := n.cutOff(0, 1)
+		synctest.Wait()
+
+		heal := n.cutOff(0)
 		n.Lead(locktest.FakeAddr(0), n.ours, 1)
-		n.Lead(locktest.FakeAddr(1), n.ours, 0)
 		require.False(t, n.tryFor(l, node.ConfirmationTTL))
 
 		heal()

@@ -292,7 +292,7 @@ var mutantCases = []mutantCase{
 	{m: "AnyOwner", hazard: "H12", name: "any member at the owner's address votes", scenario: scenarioOwnersNameLeadsToOldMaster},
 	{m: "AnyPeer", hazard: "H12", name: "any replica at its address shows that a master has stepped down", scenario: scenarioStrangerAnswersInquiry},
 	{m: "UnaddressedUncounted", hazard: "H12", name: "masters without an address are left out of the majority", scenario: scenarioOthersUnaddressed},
-	{m: "MisledForGood", name: "a link to the wrong member is kept", scenario: scenarioSwappedNames},
+	{m: "MisledForGood", name: "a link to the wrong member is kept", scenario: scenarioAddressLeadsToAnotherMaster},
 	{m: "FailsUnprobed", name: "a client that gets no lease never probes", scenario: scenarioFailsOnStranger},
 	{m: "ConnectedStays", hazard: "H12", name: "a run_id is compared only at the connection check", scenario: scenarioNameMovesAfterFailover},
 	{m: "AgeOfAddress", hazard: "H12", name: "a process that has taken an address has its age", scenario: scenarioSealedByARelease},
