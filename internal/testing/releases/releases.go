@@ -27,6 +27,7 @@ const (
 	V04 Name = "9eedd6f3"
 	V05 Name = "1b2215ab"
 	V06 Name = "b2b8c718"
+	V07 Name = "508947b6"
 )
 
 const (
