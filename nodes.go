@@ -59,16 +59,18 @@ func NodeOver(d backend.Dialer) Node {
 // See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
 // redis:// and rediss://. Characters that are special in a URL must be percent-encoded in a password. TLS takes
 // the parameters ca_file, cert_file with key_file (PEM files), server_name, and skip_verify=true, which trusts
-// every certificate. Every address takes password_file in place of a password. Parameters that only tune another
-// client, such as protocol, dial_timeout and pool_size, are ignored, so the application's own URL can be given.
+// every certificate. Every address takes password_file in place of a password, and auth_empty_password=true for a user
+// that has none. Parameters that only tune another client, such as protocol, pool_size and route_by_latency, are
+// ignored, so the application's own URL can be given. Any other parameter is an error.
 //
 // ParseNodes reads these files, and each new connection reads them again, so secrets can be rotated without a
 // restart. While a file is missing, empty or cannot be parsed, its last good content is used. A pipe is read once.
 //
 // For a Sentinel group these parameters, the user and the password apply to the master. The sentinels' own
-// credentials are the parameters sentinel_username, and sentinel_password or sentinel_password_file. Connections to the
-// sentinels use the master's TLS settings, unless the address has sentinel_tls (true or false), sentinel_ca_file,
-// sentinel_server_name or the like. In that case only the sentinel_ parameters apply to them.
+// credentials are the parameters sentinel_username, and sentinel_password, sentinel_password_file or
+// sentinel_auth_empty_password. Connections to the sentinels use the master's TLS settings, unless the address has
+// sentinel_tls (true or false), sentinel_ca_file, sentinel_server_name or the like. In that case only the sentinel_
+// parameters apply to them.
 //
 // ParseNodes does no network I/O. All bad addresses are reported together, each as a *[ConfigError] with its
 // index in the list, counted from 0. No error shows a user name, a password or the value of a parameter.
@@ -128,9 +130,9 @@ func parseNode(url string) ([]Node, error) {
 }
 
 // Master returns the Node for an independent Redis master. It copies opt, and uses the address, the credentials
-// (also those of a provider), the database, TLS, Dialer, OnConnect and ClientName. ClientName is "redlock" by
-// default; a server that refuses it is used without a client name. The Locker has its own timeouts and pools (see
-// [WithNodeTimeout]).
+// (also those of a provider, and AuthEmptyPassword), the database, TLS, Dialer, OnConnect and ClientName. ClientName is
+// "redlock" by default; a server that refuses it is used without a client name. The Locker has its own timeouts and
+// pools (see [WithNodeTimeout]).
 //
 // The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
 // or was promoted, the Locker therefore opens a new connection every 2 to 5 s while the node is in use, and otherwise every
@@ -189,10 +191,12 @@ func Client(c *redis.Client) Node {
 // client is used.
 //
 // c itself is neither used nor closed, so its hooks and the methods of an embedding struct do not see the lock's
-// commands. If they add a key prefix, give that prefix with [WithKeyPrefix].
+// commands. If they add a key prefix, give that prefix with [WithKeyPrefix]. go-redis does not show a client's hooks, so
+// a DialHook that leads to another server must become the Dialer of its options.
 //
 // [New] reports a *[ConfigError] for nil, for a Ring, and for a client with ClusterSlots. It also does so for a client of
 // redis.NewFailoverClusterClient with a DB or OnConnect, which hides its database: pass its options to [UniversalOptions].
+// If that client has a client-side cache, releases up to 0.7 locked in database 0; see docs/upgrading.md.
 func Universal(c redis.UniversalClient) []Node {
 	refuse := func(value, rule string) []Node { return []Node{{err: &ConfigError{"node", value, rule}}} }
 	switch inner := redisconn.Unwrap(c).(type) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
@@ -63,17 +64,10 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	}
 
 	g.Wire = &sentinel.Redis{
-		Master: redis.Options{
-			ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
-			Username: opt.Username, Password: opt.Password,
-			CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
-			StreamingCredentialsProvider: opt.StreamingCredentialsProvider,
-			TLSConfig:                    opt.TLSConfig, DB: opt.DB,
-			ReadBufferSize: opt.ReadBufferSize, WriteBufferSize: opt.WriteBufferSize,
-		},
+		Master: redisconn.ServerOptions(opt),
 		Sentinel: redis.Options{
 			ClientName: opt.ClientName, Dialer: opt.Dialer,
-			Username: opt.SentinelUsername, Password: opt.SentinelPassword, CredentialsProvider: set.credentials, TLSConfig: set.tls,
+			Username: opt.SentinelUsername, Password: redisconn.SentinelPassword(opt), CredentialsProvider: set.credentials, TLSConfig: set.tls,
 			ReadBufferSize: sentinelBuffer, WriteBufferSize: sentinelBuffer,
 		},
 	}

@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"fmt"
-	"reflect"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
 // This file checks the go-redis options that the user gives for a Cluster, and keeps those that say how to reach a
@@ -24,22 +24,17 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 		return nil, diag.Wrong("Cluster", "", err.Error())
 	}
 
-	w := &Redis{Options: redis.Options{
-		ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
-		Username: opt.Username, Password: opt.Password,
-		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
-		StreamingCredentialsProvider: opt.StreamingCredentialsProvider,
-		TLSConfig:                    opt.TLSConfig,
-
-		// The lock ignores these, but NewClient may read them.
-		DialTimeout: opt.DialTimeout, ReadTimeout: opt.ReadTimeout, WriteTimeout: opt.WriteTimeout,
-		Protocol: opt.Protocol, MaintNotificationsConfig: opt.MaintNotificationsConfig,
-	}}
-
-	// go-redis fills in redis.NewClient if the user gave none. That default changes no option, and need not be called.
-	if reflect.ValueOf(opt.NewClient).Pointer() != reflect.ValueOf(redis.NewClient).Pointer() {
+	w := &Redis{Options: redisconn.ServerOptions(opt)}
+	if redisconn.HasOwnNewClient(opt) {
 		w.newClient = opt.NewClient
 	}
+
+	// The lock ignores these, but NewClient may read them.
+	w.Options.DialTimeout = opt.DialTimeout
+	w.Options.ReadTimeout = opt.ReadTimeout
+	w.Options.WriteTimeout = opt.WriteTimeout
+	w.Options.Protocol = opt.Protocol
+	w.Options.MaintNotificationsConfig = opt.MaintNotificationsConfig
 	return &Cluster{Addrs: addrs, Votes: votes, Wire: w}, nil
 }
 

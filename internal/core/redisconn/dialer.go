@@ -3,14 +3,12 @@ package redisconn
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
@@ -27,19 +25,13 @@ type Dialer struct {
 	shared *Shared
 }
 
-// New returns a Dialer for the server in opt. It copies only the options that say how to reach the server. The others
-// configure a pool, and may not work for a single connection.
+// New returns a Dialer for the server in opt. It copies only the [ServerOptions].
 func New(opt *redis.Options) *Dialer {
-	d := &Dialer{shared: new(Shared), Options: redis.Options{
-		Network: opt.Network, Addr: opt.Addr, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig,
-		Username: opt.Username, Password: opt.Password, DB: opt.DB,
-		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
-		ClientName: opt.ClientName, OnConnect: opt.OnConnect,
-		ReadBufferSize: opt.ReadBufferSize, WriteBufferSize: opt.WriteBufferSize,
-	}}
+	d := &Dialer{shared: new(Shared), Options: ServerOptions(opt)}
 	o := &d.Options
-	if opt.StreamingCredentialsProvider != nil {
-		o.CredentialsProviderContext = currentCredentials(opt.StreamingCredentialsProvider)
+	if provider := o.StreamingCredentialsProvider; provider != nil {
+		o.CredentialsProviderContext = currentCredentials(provider)
+		o.StreamingCredentialsProvider = nil
 	}
 
 	if o.Addr == "" {
@@ -71,30 +63,6 @@ func New(opt *redis.Options) *Dialer {
 func (d *Dialer) Sharing(shared *Shared) *Dialer {
 	return &Dialer{Options: d.Options, LookupTime: d.LookupTime, name: d.name, shared: shared}
 }
-
-// currentCredentials adapts a streaming provider, so that each new connection fetches the current credentials. When
-// they expire, the server closes the connection and the pipeline reconnects.
-func currentCredentials(p auth.StreamingCredentialsProvider) func(context.Context) (string, string, error) {
-	return func(context.Context) (username, password string, err error) {
-		credentials, unsubscribe, err := p.Subscribe(&noopListener{})
-		if err != nil {
-			return "", "", err
-		}
-		if unsubscribe != nil {
-			defer func() { err = errors.Join(err, unsubscribe()) }()
-		}
-
-		username, password = credentials.BasicAuth()
-		return username, password, nil
-	}
-}
-
-// noopListener ignores updates of the credentials.
-type noopListener struct{ _ byte } // not empty, so that each has an address of its own
-
-func (*noopListener) OnNext(auth.Credentials) {}
-
-func (*noopListener) OnError(error) {}
 
 // Where returns the server's network and address, by which a server that is listed twice is recognized. It omits the
 // database, since two databases on one server are not independent nodes.

@@ -1,7 +1,8 @@
 // Package redisconn runs the calls of package backend on a real Redis server.
 //
-// [New] takes the options of a go-redis client. handshake.go connects, and go-redis authenticates (login.go). After
-// that this package writes and parses the protocol itself, so that a batch costs little more than its round trip:
+// [New] takes the options of a go-redis client (options.go). handshake.go connects, and go-redis authenticates
+// (login.go). After that this package writes and parses the protocol itself, so that a batch costs little more than its
+// round trip:
 //
 //   - write.go and locks.go turn calls into commands, and read.go the answers into replies. A call uses a plain command if
 //     one suffices, and otherwise one of package scripts.

@@ -1,15 +1,18 @@
 package redisconn
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -83,19 +86,16 @@ func (s *socket) logIn(ctx context.Context) (err error) {
 	return err
 }
 
-// credentials returns the current user and password, with the precedence of go-redis.
+// credentials returns the current user and password. A provider that takes a context gets a limit in it.
 func (s *socket) credentials(ctx context.Context) (username, password string, err error) {
 	opt := &s.dialer.Options
-	switch {
-	case opt.CredentialsProviderContext != nil:
-		ctx, done := s.dialer.shared.Gate.Limit(ctx, "credentials "+opt.Addr, s.paced.callbackTime())
-		defer done()
-		return opt.CredentialsProviderContext(ctx)
-	case opt.CredentialsProvider != nil:
-		username, password = opt.CredentialsProvider()
-		return username, password, nil
+	if opt.CredentialsProviderContext == nil {
+		return Credentials(ctx, opt)
 	}
-	return opt.Username, opt.Password, nil
+
+	ctx, done := s.dialer.shared.Gate.Limit(ctx, "credentials "+opt.Addr, s.paced.callbackTime())
+	defer done()
+	return Credentials(ctx, opt)
 }
 
 // finish runs the steps after the authentication.
@@ -163,12 +163,24 @@ func (l *login) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 
-	n, err := l.socket.Write(b)
-	if err != nil && !l.answered {
-		l.broken = err
-		return len(b), nil
+	_, err := l.socket.Write(l.withRealPassword(b))
+	if err != nil && l.answered {
+		return 0, err
 	}
-	return n, err
+	if err != nil {
+		l.broken = err
+	}
+	return len(b), nil
+}
+
+// withRealPassword returns the request with "" in place of [backend.EmptyPassword]. The oldest go-redis cannot be made to send
+// an empty password.
+func (l *login) withRealPassword(request []byte) []byte {
+	if l.password != backend.EmptyPassword {
+		return request
+	}
+	standIn := fmt.Appendf(nil, "$%d\r\n%s\r\n", len(backend.EmptyPassword), backend.EmptyPassword)
+	return bytes.Replace(request, standIn, []byte("$0\r\n\r\n"), 1)
 }
 
 // Read implements net.Conn. If the connection ends before the first reply, or that is in another protocol, go-redis gets

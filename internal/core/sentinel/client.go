@@ -96,16 +96,18 @@ func OfClient(c *redis.Client) *Group {
 // OfCluster returns the Group of a client for which IsFailoverCluster is true.
 func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 	o := c.Options()
-	// go-redis selects the database of such a client in an OnConnect function.
-	if o.OnConnect != nil {
+	// The options of such a client have no DB. go-redis selects it in one of these functions.
+	switch {
+	case o.OnConnect != nil:
 		return nil, diag.Wrong("node", "failover client", "has read routing and a DB or OnConnect, and so hides which database it uses; "+ClientAdvice)
+	case redisconn.HasOwnNewClient(o):
+		return nil, diag.Wrong("node", "failover client", "has read routing, a client-side cache and a DB, and so hides which database it uses; "+
+			"with such a client, releases up to 0.7 locked in database 0, so keep the lock there with DB 0, or stop all programs that have such a release first; "+ClientAdvice)
 	}
 
-	opt := redis.Options{
-		DialTimeout: o.DialTimeout, ReadTimeout: o.ReadTimeout, ClientName: o.ClientName, Dialer: o.Dialer, TLSConfig: o.TLSConfig, Username: o.Username, Password: o.Password,
-		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
-		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
-	}
+	opt := redisconn.ServerOptions(o)
+	opt.DialTimeout = o.DialTimeout
+	opt.ReadTimeout = o.ReadTimeout
 	dial := o.Dialer
 	if dial == nil {
 		dial = redis.NewDialer(&redis.Options{TLSConfig: o.TLSConfig, DialTimeout: o.DialTimeout})

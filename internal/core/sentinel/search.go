@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
@@ -172,16 +173,10 @@ func newSearch(ctx context.Context, wire Wire) *search {
 
 	if r, ok := wire.(*Redis); ok {
 		r.Sentinel.CredentialsProviderContext = func(ctx context.Context) (username, password string, err error) {
-			switch m := &r.Master; {
-			case !s.needsPassword.Load(): // a sentinel without a password may refuse a login
-			case m.CredentialsProviderContext != nil:
-				return m.CredentialsProviderContext(ctx)
-			case m.CredentialsProvider != nil:
-				username, password = m.CredentialsProvider()
-			default:
-				username, password = m.Username, m.Password
+			if !s.needsPassword.Load() { // a sentinel without a password may refuse a login
+				return "", "", nil
 			}
-			return username, password, nil
+			return redisconn.Credentials(ctx, &r.Master)
 		}
 	}
 	return s

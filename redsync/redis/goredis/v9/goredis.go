@@ -18,8 +18,8 @@ import (
 // struct that embeds one of these. A Cluster has one vote among other pools, and three if it is the only pool.
 //
 // The lock copies the client's options and opens its own connections, so the client's hooks do not see its commands.
-// Every call fails with an explanation if the hooks change keys, or if the client is a larger Ring.
-// [redlock.Client] says what a failover client needs.
+// Every call fails with an explanation if the hooks change keys, if the client is a larger Ring, or if it hides its
+// servers or its database ([redlock.Universal]). [redlock.Client] says what a failover client needs.
 func NewPool(delegate goredis.UniversalClient) redis.Pool {
 	inner := redisconn.Unwrap(delegate)
 	return &source.Pool{
@@ -43,12 +43,8 @@ func readTimeout(c goredis.UniversalClient) time.Duration {
 func voters(c goredis.UniversalClient, alone bool) ([]redlock.Node, error) {
 	switch c := c.(type) {
 	case *goredis.ClusterClient:
-		if opt := *c.Options(); !alone && !sentinel.IsFailoverCluster(c) {
-			// These three are for the program's own reads.
-			opt.ReadOnly = false
-			opt.RouteByLatency = false
-			opt.RouteRandomly = false
-			return redlock.Cluster(&opt, 1), nil
+		if !alone && !sentinel.IsFailoverCluster(c) {
+			return oneVote(*c.Options())
 		}
 	case *goredis.Ring:
 		if shards := c.GetShardClients(); len(shards) == 1 && len(c.Options().Addrs) <= 1 {
@@ -61,4 +57,21 @@ func voters(c goredis.UniversalClient, alone bool) ([]redlock.Node, error) {
 		}
 	}
 	return redlock.Universal(c), nil
+}
+
+// oneVote returns the node of a Cluster that is one of several pools.
+func oneVote(opt goredis.ClusterOptions) ([]redlock.Node, error) {
+	if opt.ClusterSlots != nil {
+		return nil, &redlock.ConfigError{
+			What: "pool", Value: "client with ClusterSlots",
+			Rule: "hides which servers it talks to; with such a client, releases up to 0.7 locked on the Cluster at its Addrs, " +
+				`so keep the lock there with redsync.Address("redis+cluster://HOST1,HOST2?votes=1"), or stop all programs that have such a release first`,
+		}
+	}
+
+	// These three are for the program's own reads.
+	opt.ReadOnly = false
+	opt.RouteByLatency = false
+	opt.RouteRandomly = false
+	return redlock.Cluster(&opt, 1), nil
 }
