@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
-	"maps"
 	"net"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -127,14 +125,14 @@ func parseServer(s string) (*redis.Options, error) {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	opt.CredentialsProvider, err = takeLogin(params, opt.Username, &opt.Password)
 	if err != nil {
 		return nil, err
 	}
 
 	if !secure {
 		if len(params) > 0 {
-			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some besides password_file; the database is written as /1")
+			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some besides password_file and auth_empty_password; the database is written as /1")
 		}
 		return opt, nil
 	}
@@ -159,7 +157,7 @@ func parseUnix(rest string) (*redis.Options, error) {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	opt.CredentialsProvider, err = takeLogin(params, opt.Username, &opt.Password)
 	if err != nil {
 		return nil, err
 	}
@@ -167,13 +165,13 @@ func parseUnix(rest string) (*redis.Options, error) {
 	opt.DB, err = databaseNumber(params["db"])
 	delete(params, "db")
 	if len(params) > 0 {
-		return nil, errors.New("has an unknown parameter; a socket takes db=1 and password_file")
+		return nil, errors.New("has an unknown parameter; a socket takes db=1, password_file and auth_empty_password")
 	}
 	return opt, err
 }
 
-// pathOf returns the path of u, without the slash before it and one after it.
-func pathOf(u *url.URL) string { return strings.TrimSuffix(strings.TrimPrefix(u.Path, "/"), "/") }
+// pathOf returns the path of u, without the slashes around it.
+func pathOf(u *url.URL) string { return strings.Trim(u.Path, "/") }
 
 func credentials(u *url.URL) (username, password string) {
 	password, _ = u.User.Password()
@@ -202,28 +200,4 @@ func databaseNumber(s string) (int, error) {
 		return 0, errors.New("has a database that is not a non-negative number; write it as /0, or leave it out")
 	}
 	return int(n), nil
-}
-
-// parseQuery returns the query parameters of u. Each may appear only once. Of other clients' parameters it drops those
-// that only tune them, and refuses those that have another form here.
-func parseQuery(u *url.URL) (map[string]string, error) {
-	query, err := url.ParseQuery(u.RawQuery)
-	if err != nil {
-		return nil, errors.New("has parameters that cannot be read; percent-encode their special characters")
-	}
-
-	params := make(map[string]string, len(query))
-	// The names are sorted, so that an address with several mistakes always gets the same error.
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if err := checkForeignParam(name, query[name][0]); err != nil {
-			return nil, err
-		}
-		if len(query[name]) != 1 {
-			return nil, errors.New("has a parameter twice")
-		}
-		if !slices.Contains(tuningParams, name) {
-			params[name] = query[name][0]
-		}
-	}
-	return params, nil
 }

@@ -20,7 +20,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	}
 
 	opt.Username, opt.Password = credentials(list.first)
-	opt.CredentialsProvider, err = takePasswordFile(list.params, opt.Username, &opt.Password)
+	opt.CredentialsProvider, err = takeLogin(list.params, opt.Username, &opt.Password)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -38,7 +38,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 			return nil, 0, err
 		}
 	case len(list.params) > 0:
-		return nil, 0, errors.New("has an unknown parameter; a Cluster takes votes=3 and password_file, and with rediss+cluster:// those of TLS")
+		return nil, 0, errors.New("has an unknown parameter; a Cluster takes votes=3, password_file and auth_empty_password, and with rediss+cluster:// those of TLS")
 	}
 	return opt, votes, nil
 }

@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -71,44 +70,4 @@ func likelyCause(s string, err error) error {
 			", or leave the password out and give password_file=FILE")
 	}
 	return err
-}
-
-// tuningParams are the parameters with which go-redis and other clients tune their pools, timeouts and protocol. An
-// address is often shared with such a client. They change neither which server is reached nor how, so they are ignored.
-var tuningParams = []string{
-	"protocol", "family", "client_name", "timeout", "dial_timeout", "read_timeout", "write_timeout",
-	"socket_timeout", "socket_connect_timeout", "socket_keepalive", "retry_on_timeout", "health_check_interval", "decode_responses",
-	"max_retries", "min_retry_backoff", "max_retry_backoff", "max_redirects",
-	"pool_fifo", "pool_size", "pool_timeout", "min_idle_conns", "max_idle_conns", "max_active_conns", "max_concurrent_dials",
-	"conn_max_idle_time", "conn_max_lifetime", "conn_max_lifetime_jitter", "idle_timeout", "max_conn_age",
-}
-
-// tuningValue matches the value of one of the tuningParams. Anything else may be a part of the address that a wrong
-// separator has joined to the value, such as further nodes, a database or ssl=true, and must not be ignored with it.
-var tuningValue = regexp.MustCompile(`^[\pL\pN._:-]*$`)
-
-// foreignParams are the parameters of other clients that have another form here.
-var foreignParams = []struct {
-	names  []string
-	advice string
-}{
-	{[]string{"ssl", "tls"}, "leave it out, and for TLS begin the address with rediss, as in rediss://"},
-	{[]string{"ssl_cert_reqs"}, "leave it out, and in place of the value none write skip_verify=true, which encrypts but trusts every certificate"},
-	{[]string{"ssl_ca_certs", "ssl_certfile", "ssl_keyfile"}, "write ca_file, cert_file and key_file for the files of TLS"},
-	{[]string{"password", "username"}, "write the credentials before the host, as in redis://USER:PASSWORD@HOST or redis://:PASSWORD@HOST"},
-}
-
-// checkForeignParam returns an error if name is among the foreignParams, or among the tuningParams with a value that is
-// more than a number or a word.
-func checkForeignParam(name, value string) error {
-	if slices.Contains(tuningParams, name) && !tuningValue.MatchString(value) {
-		return errors.New("has more than a number or a word after " + name + "=; leave that parameter out, and separate nodes with commas and parameters with &")
-	}
-
-	for _, p := range foreignParams {
-		if slices.Contains(p.names, name) {
-			return errors.New("has the parameter " + name + " of another client; " + p.advice)
-		}
-	}
-	return nil
 }

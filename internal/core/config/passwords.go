@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file keeps passwords out of addresses that others can see: it reads them from variables and files, and adds
@@ -88,14 +90,35 @@ func isCompletePassword(text []byte) bool {
 	return password != ""
 }
 
+// takeLogin removes the parameters of the login from params, and completes *password by them. It returns a credentials
+// provider if the password is in a file, and otherwise nil.
+func takeLogin(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
+	sendsEmpty, err := takeBool(params, "auth_empty_password")
+	if err != nil {
+		return nil, err
+	}
+	fromFile, err := takePasswordFile(params, password)
+	if err != nil {
+		return nil, err
+	}
+
+	*password = backend.PasswordToSend(username, *password, sendsEmpty)
+	if fromFile != nil {
+		provider = func() (string, string) {
+			return username, backend.PasswordToSend(username, fromFile(), sendsEmpty)
+		}
+	}
+	return provider, nil
+}
+
 // takePasswordFile removes password_file from params, and sets *password to the file's contents. It returns a
-// credentials provider that rereads the file, or nil if the parameter is absent.
-func takePasswordFile(params map[string]string, username string, password *string) (provider func() (string, string), err error) {
+// function that rereads the file, or nil if the parameter is absent.
+func takePasswordFile(params map[string]string, password *string) (reread func() string, err error) {
 	path, given := params["password_file"]
 	delete(params, "password_file")
 	switch {
 	case !given:
-		return provider, nil
+		return reread, nil
 	case path == "":
 		return nil, errors.New("has an empty password_file; give the file's path, or leave the parameter out")
 	case *password != "":
@@ -107,11 +130,14 @@ func takePasswordFile(params map[string]string, username string, password *strin
 		return nil, fmt.Errorf("password_file %w", err)
 	}
 	*password = s.value
-	return func() (string, string) { return username, s.current() }, nil
+	return s.current, nil
 }
 
 // passwordParam matches a password among the parameters of an address.
 var passwordParam = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
+
+// emptyPasswordParam matches the parameter that looks like a password, but only says that there is none.
+var emptyPasswordParam = regexp.MustCompile(`([?&](sentinel_)?auth_empty_password)=(true|false|1|0)\b`)
 
 // foreignPassword matches a password in a command line of redis-cli, or in another library's connection string.
 var foreignPassword = regexp.MustCompile(`(?i)(-cli|-h|://\S*)\s(.*\s)?(-a|--pass|-u)\s|[,;]\s*password\s*=`)
@@ -127,7 +153,8 @@ func hasPassword(text string) bool {
 	_, rest := cutScheme(text)
 	at := strings.LastIndexByte(rest, '@')
 	isBeforeHost := at >= 0 && strings.Contains(rest[:at], ":")
-	return isBeforeHost || passwordParam.MatchString(text) || foreignPassword.MatchString(text)
+	isParameter := passwordParam.MatchString(emptyPasswordParam.ReplaceAllString(text, "$1"))
+	return isBeforeHost || isParameter || foreignPassword.MatchString(text)
 }
 
 // cutScheme splits an address after its "://". scheme is "" if there is none.

@@ -27,7 +27,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 
 	opt.Username, opt.Password = credentials(list.first)
 	params, own := splitSentinelParams(list.params)
-	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	opt.CredentialsProvider, err = takeLogin(params, opt.Username, &opt.Password)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	opt.SentinelPassword = own["password"]
 	delete(own, "username")
 	delete(own, "password")
-	a.SentinelCredentials, err = takePasswordFile(own, opt.SentinelUsername, &opt.SentinelPassword)
+	a.SentinelCredentials, err = takeLogin(own, opt.SentinelUsername, &opt.SentinelPassword)
 	if err != nil {
 		return fmt.Errorf("of the sentinels: %w", err)
 	}
@@ -55,8 +55,8 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 			return err
 		}
 	case len(params) > 0:
-		return errors.New("has an unknown parameter; a group takes db, password_file, sentinel_username, sentinel_password, " +
-			"sentinel_password_file and sentinel_tls, and with rediss+sentinel:// those of TLS")
+		return errors.New("has an unknown parameter; a group takes db, password_file, auth_empty_password, sentinel_username, sentinel_password, " +
+			"sentinel_password_file, sentinel_auth_empty_password and sentinel_tls, and with rediss+sentinel:// those of TLS")
 	}
 
 	a.Group = opt

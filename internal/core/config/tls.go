@@ -17,7 +17,8 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
 			return nil, errors.New("has an unknown parameter; TLS takes ca_file, cert_file, key_file, server_name and skip_verify, " +
-				"any address takes password_file, a Cluster also takes votes, and a Sentinel group db and the sentinel_ parameters")
+				"any address takes password_file and auth_empty_password, a Cluster also takes votes, and a Sentinel group db and the sentinel_ parameters; " +
+				"a server's database is written as /1")
 		}
 	}
 
@@ -25,12 +26,11 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	if name := params["server_name"]; name != "" {
 		c.ServerName = name
 	}
-	switch params["skip_verify"] {
-	case "", "false":
-	case "true":
-		c.InsecureSkipVerify = true // the user has asked for this explicitly
-	default:
-		return nil, errors.New("skip_verify is true or false")
+
+	var err error
+	c.InsecureSkipVerify, err = takeBool(params, "skip_verify")
+	if err != nil {
+		return nil, err
 	}
 
 	if err := loadTLSFiles(c, params["ca_file"], params["cert_file"], params["key_file"]); err != nil {
