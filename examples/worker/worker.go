@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -116,8 +117,8 @@ func (w *worker) migrate(ctx context.Context) error {
 	err := w.locker.Do(ctx, "migrations", func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
 		n := uint64(lease.Fence())
-		version, err := w.data.Get(ctx, schemaKey).Int()
-		if err != nil && !errors.Is(err, redis.Nil) {
+		version, err := w.readVersion(ctx, schemaKey, n)
+		if err != nil {
 			return err
 		}
 		for ; version < len(migrations); version++ {
@@ -133,6 +134,16 @@ func (w *worker) migrate(ctx context.Context) error {
 	}, redlock.WithFencing())
 	w.migrated.Store(err == nil)
 	return err
+}
+
+// readVersion returns the version of the data. A fenced command runs on the master, where a plain GET may reach a
+// replica or a cache that lacks the last migration.
+func (w *worker) readVersion(ctx context.Context, schemaKey string, n uint64) (int, error) {
+	version, err := fenceredis.Do(ctx, w.data, schemaKey, n, "GET", schemaKey)
+	if version == nil {
+		return 0, err
+	}
+	return strconv.Atoi(fmt.Sprint(version))
 }
 
 // lead writes a report every second, while no other replica does.

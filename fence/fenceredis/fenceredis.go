@@ -39,6 +39,8 @@ const wordsMost = 7000
 // The token is stored in "fence:{key}" ([NumberKey]) without a TTL. The server needs persistence and must not evict
 // keys, because a lost token lets stale writes through.
 //
+// The command runs on the master, also if it only reads and the client has read routing or a client-side cache.
+//
 // The command is sent once, whatever the client's MaxRetries. After a connection error it may have run, so check before
 // you send it again. The token is recorded even if the command fails.
 //

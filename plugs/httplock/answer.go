@@ -49,8 +49,8 @@ type Answer struct {
 // Answers stores responses for as long as a client may retry a request, typically a day. All servers must share one
 // store. [Memory] serves a single process, and package redisanswers any number.
 type Answers interface {
-	// Get returns the response stored for key, or nil if there is none. An error, such as [ErrFull], prevents the request
-	// from being executed.
+	// Get returns the response stored for key, or nil if there is none. It must see every Put that has returned, so it
+	// may not rely on a replica or a cache. An error, such as [ErrFull], prevents the request from being executed.
 	Get(ctx context.Context, key string) (*Answer, error)
 	// Put stores the response for key with all its fields, replacing any earlier one.
 	Put(ctx context.Context, key string, a *Answer) error

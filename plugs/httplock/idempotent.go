@@ -89,8 +89,9 @@ type Options struct {
 // Locker is closed. Meanwhile this process replays the response. Other servers respond with 409 during that hour, even
 // after this process exits, provided that the lock's nodes were reachable. While 64 responses are unsaved, new keys get 503.
 //
-// The request is executed twice if a server crashes between the work and storing the response, or loses the lock while
-// a retry reaches another server. To rule that out, write the key in the transaction that does the work.
+// The request is executed twice if a server crashes between the work and storing the response, if it loses the lock while
+// a retry reaches another server, or if the store loses the response; docs/integrations.md lists every case. To rule that
+// out, write the key in the transaction that does the work.
 func Idempotent(l *redlock.Locker, answers Answers, user func(*http.Request) string, opts ...redlock.LockOption) func(http.Handler) http.Handler {
 	return IdempotentWithOptions(l, answers, user, Options{}, opts...)
 }

@@ -3,6 +3,10 @@
 // Each response is a string key that begins with "idempotency:", followed by the [httplock.Options.Namespace] and a
 // colon if there is one. [NewWithLimits] counts the responses in two sorted sets with the same beginning, {limits}:keys
 // and {limits}:bytes. So the limits apply to each namespace of a database, and all its servers need the same ones.
+//
+// Responses are read from the master, also if the client has read routing or a client-side cache. To that end each GET
+// goes with a SET that changes nothing. With a client that reaches only replicas, as with ReplicaOnly, requests with a new
+// key get 503.
 package redisanswers
 
 import (
@@ -38,8 +42,8 @@ type Answers struct {
 }
 
 // New returns a store that keeps each response for the duration lasting; zero or less means for ever. Nothing limits
-// its size, so prefer [NewWithLimits]. The Redis need not be one of the lock's nodes. If it loses its data, retried
-// requests are executed again.
+// its size, so prefer [NewWithLimits]. The Redis need not be one of the lock's nodes. If it loses its data, by a
+// restart, a failover, a flush or an eviction, retried requests are executed again.
 func New(client redis.UniversalClient, lasting time.Duration) *Answers {
 	return &Answers{client: client, lasting: retention.Resolve(lasting)}
 }
@@ -55,24 +59,20 @@ func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits h
 
 // Get implements [httplock.Answers].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
-	pipe := a.client.Pipeline()
-	get := pipe.Get(ctx, key)
-	var keys *redis.IntCmd
-	if a.limits != nil {
-		keysSet, _ := setsOf(key)
-		keys = pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	if a.limits == nil {
+		return answerOf(a.read(ctx, []string{key})[0])
 	}
 
-	_, err := pipe.Exec(ctx) // an error of the count alone is no reason to refuse a request
-	switch {
-	case err != nil && get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
-		return nil, err
-	case !errors.Is(get.Err(), redis.Nil):
-		return decode(get)
-	case a.limits != nil && keys.Val() >= int64(a.limits.Keys):
+	keysSet, _ := setsOf(key)
+	keys := redis.NewIntCmd(ctx, "zcount", keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	answer, err := answerOf(a.read(ctx, []string{key}, keys)[0])
+
+	// An error of the count alone is no reason to refuse a request.
+	isNew := answer == nil && err == nil
+	if isNew && keys.Val() >= int64(a.limits.Keys) {
 		return nil, httplock.ErrFull
 	}
-	return nil, nil //nolint:nilnil // as Answers wants it
+	return answer, err
 }
 
 // Put implements [httplock.Answers].
@@ -113,14 +113,10 @@ func (a *Answers) count(ctx context.Context, key string, size int) error {
 		return err
 	}
 
-	reads, writes := a.client.Pipeline(), a.client.Pipeline()
-	gets := make([]*redis.StringCmd, len(displaced))
-	for i, key := range displaced {
-		gets[i] = reads.Get(ctx, key)
-	}
-	_, _ = reads.Exec(ctx) // each command has its own error
+	gets := a.read(ctx, displaced)
 
 	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
+	writes := a.client.Pipeline()
 	var failed error
 	for i, key := range displaced {
 		if receipt, err := receiptOf(gets[i]); err == nil {
@@ -141,6 +137,14 @@ func setsOf(key string) (keysSet, bytesSet string) {
 		prefix = key[:strings.LastIndex(key, ":")+1]
 	}
 	return prefix + "{limits}:keys", prefix + "{limits}:bytes"
+}
+
+// answerOf returns the answer that get has read, or nil if there is none.
+func answerOf(get *redis.StringCmd) (*httplock.Answer, error) {
+	if errors.Is(get.Err(), redis.Nil) {
+		return nil, nil //nolint:nilnil // as Answers.Get
+	}
+	return decode(get)
 }
 
 func decode(get *redis.StringCmd) (*httplock.Answer, error) {
