@@ -56,7 +56,7 @@ var newestTests = map[string]string{
 	"/plugs/httplock/redisanswers": ".",
 	"/promredlock":                 ".",
 	"/redsync":                     "Pool|Client|Cluster",
-	"/test/nodes":                  "Universal|FailoverClient|ClusterClient|NewClient|SharedClient|Field|NewConnections|TLSWith|LifeCycle",
+	"/test/nodes":                  "Universal|FailoverClient|ClusterClient|NewClient|SharedClient|ClientOptions|ClientReads|NewConnections|TLSWith|LifeCycle",
 }
 
 // slowFolders begin first, or they would run on alone when all others have ended.
