@@ -36,9 +36,9 @@ type emptyWrite struct {
 }
 
 // newEmptyWrite returns a SET XX of a key that never exists. That key begins with the given one, so that the same rule
-// of an ACL allows it, and its hash tag puts it on the same server.
-func newEmptyWrite(ctx context.Context, key string) *emptyWrite {
-	return &emptyWrite{BoolCmd: redis.NewBoolCmd(ctx, "set", key+"{"+key+"}", "", "xx")}
+// of an ACL allows it. Its hash tag puts it on the server of sentKey, which is key as the client's hooks send it.
+func newEmptyWrite(ctx context.Context, key, sentKey string) *emptyWrite {
+	return &emptyWrite{BoolCmd: redis.NewBoolCmd(ctx, "set", key+"{"+sentKey+"}", "", "xx")}
 }
 
 // SetErr records a redirection, which go-redis follows without a trace. A master that has become a replica redirects the
@@ -48,14 +48,23 @@ func (w *emptyWrite) SetErr(err error) {
 	w.BoolCmd.SetErr(err)
 }
 
-// read returns the GET of each key, and runs more in the same round trip. A GET has the error redis.Nil only if the master
-// lacks the key.
-func (a *Answers) read(ctx context.Context, keys []string, more ...redis.Cmder) []*redis.StringCmd {
+// read returns the GET of each key. A GET has the error redis.Nil only if the master lacks the key. more adds further
+// commands to the same round trip. It is called for each try, since hooks change the commands that pass them.
+func (a *Answers) read(ctx context.Context, keys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
 	isMoved := func(get *redis.StringCmd) bool { return errors.Is(get.Err(), errMoved) }
+	sentKeys := slices.Clone(keys)
 	for try := 1; ; try++ {
-		gets := a.readOnce(ctx, keys, more)
+		gets := a.readOnce(ctx, keys, sentKeys, more)
 		if try == movedTries || !slices.ContainsFunc(gets, isMoved) {
 			return gets
+		}
+
+		// The first try has shown what the hooks make of the keys, and the second needs no more than that.
+		if try == 1 {
+			for i, get := range gets {
+				sentKeys[i] = keyOf(get)
+			}
+			continue
 		}
 
 		select {
@@ -66,36 +75,48 @@ func (a *Answers) read(ctx context.Context, keys []string, more ...redis.Cmder) 
 	}
 }
 
-func (a *Answers) readOnce(ctx context.Context, keys []string, more []redis.Cmder) []*redis.StringCmd {
+// keyOf returns the key of a GET that has passed the client's hooks, which may have added a prefix.
+func keyOf(get *redis.StringCmd) string { return fmt.Sprint(get.Args()[1]) }
+
+func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
 	pipe := a.client.Pipeline()
 	writes := make([]*emptyWrite, len(keys))
 	gets := make([]*redis.StringCmd, len(keys))
 	for i, key := range keys {
 		// The write comes first, since go-redis leaves a replica if that refuses the first command.
-		writes[i] = newEmptyWrite(ctx, key)
+		writes[i] = newEmptyWrite(ctx, key, sentKeys[i])
 		_ = pipe.Process(ctx, writes[i]) // only queues the command
 		gets[i] = pipe.Get(ctx, key)
 	}
-	_ = pipe.BatchProcess(ctx, more...)
+	more(pipe)
 	_, err := pipe.Exec(ctx)
 
 	// An answer that was found is right, whoever had it. Other refusals of the write, as with a full memory, say nothing
 	// against the read.
 	for i, get := range gets {
-		switch isMissing := errors.Is(get.Err(), redis.Nil); {
+		isMissing := errors.Is(get.Err(), redis.Nil)
+		wroteElsewhere := writes[i].wasMoved || keyOf(get) != sentKeys[i]
+		switch {
 		case get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
 			get.SetErr(err)
 		case isMissing && redis.HasErrorPrefix(writes[i].Err(), "READONLY "):
-			get.SetErr(fmt.Errorf("redisanswers: a replica may lack the answer; give the store a client of the master, without ReplicaOnly: %w", writes[i].Err()))
-		case isMissing && writes[i].wasMoved && !isRedirectedForReads(a.client):
+			get.SetErr(fmt.Errorf("redisanswers: a replica may lack the answer; "+
+				"give the store a client of the master, without ReplicaOnly or ReadOnly: %w", writes[i].Err()))
+		case isMissing && wroteElsewhere && mayReadClusterReplicas(a.client):
 			get.SetErr(errMoved)
 		}
 	}
 	return gets
 }
 
-// isRedirectedForReads reports whether the replicas of a Cluster refuse the reads of c, as they do without read routing.
-func isRedirectedForReads(c redis.UniversalClient) bool {
-	cluster, ok := redisconn.Unwrap(c).(*redis.ClusterClient)
-	return ok && !cluster.Options().ReadOnly
+// mayReadClusterReplicas reports whether a replica of a Cluster may answer the reads of c. Without read routing it
+// redirects them, as it does writes.
+func mayReadClusterReplicas(c redis.UniversalClient) bool {
+	switch c := redisconn.Unwrap(c).(type) {
+	case *redis.Client, *redis.Ring:
+		return false
+	case *redis.ClusterClient:
+		return c.Options().ReadOnly
+	}
+	return true
 }

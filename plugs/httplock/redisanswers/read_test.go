@@ -2,6 +2,7 @@ package redisanswers_test
 
 import (
 	"context"
+	"math"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -35,6 +36,25 @@ func requireNew(t *testing.T, answers httplock.Answers, key string) {
 	a, err := answers.Get(t.Context(), key)
 	require.NoError(t, err)
 	require.Nil(t, a)
+}
+
+func statsOf(t *testing.T, client *redis.Client, command string) string {
+	return redistest.Info(client.Info(t.Context(), "commandstats").Val(), "cmdstat_"+command)
+}
+
+// prefixing is a hook that puts a text before the key of each command in a pipeline.
+type prefixing string
+
+func (prefixing) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (prefixing) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (p prefixing) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			cmd.Args()[1] = string(p) + cmd.Args()[1].(string)
+		}
+		return next(ctx, cmds)
+	}
 }
 
 func TestGet_TrustsAReplicaOnlyForWhatItHas(t *testing.T) {
@@ -74,15 +94,17 @@ func TestGet_GoesOnWhileTheMasterRefusesWrites(t *testing.T) {
 
 			requireCreated(t, answers, "known")
 			requireNew(t, answers, "new")
+			require.Regexp(t, "rejected_calls=[1-9]", statsOf(t, client, "set"), "the reads came with a write")
 		})
 	}
 }
 
-func TestGet_ChangesNothing(t *testing.T) {
+func TestGet_SendsAWriteThatChangesNothing(t *testing.T) {
 	client := newClient(t)
 
 	requireNew(t, redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{}), "new")
 
+	require.Regexp(t, "^calls=1,", statsOf(t, client, "set"))
 	require.Equal(t, "0", redistest.Info(client.Info(t.Context(), "persistence").Val(), "rdb_changes_since_last_save"))
 }
 
@@ -98,9 +120,13 @@ func TestGet_FindsTheNewMasterOfACluster(t *testing.T) {
 		return client
 	}
 
-	const key = "b" // in a slot of the first master
+	// The key is in a slot of the first master. Without the hook's prefix it would be in one of the third.
+	const prefix, name, key = "b", "a", "ba"
 	routing := newClient(redis.ClusterOptions{ReadOnly: true})
 	requireNew(t, redisanswers.New(routing, time.Hour), key)
+	hooked := newClient(redis.ClusterOptions{ReadOnly: true})
+	hooked.AddHook(prefixing(prefix))
+	requireNew(t, redisanswers.New(hooked, time.Hour), name)
 	slots, err := routing.ClusterSlots(t.Context()).Result()
 	require.NoError(t, err)
 	oldSlots := func(context.Context) ([]redis.ClusterSlot, error) { return slots, nil }
@@ -113,6 +139,14 @@ func TestGet_FindsTheNewMasterOfACluster(t *testing.T) {
 	require.NoError(t, redisanswers.New(newClient(redis.ClusterOptions{}), time.Hour).Put(t.Context(), key, created))
 
 	t.Run("the client reloads its slots", func(t *testing.T) { requireCreated(t, redisanswers.New(routing, time.Hour), key) })
+
+	t.Run("so does one whose hook changes keys", func(t *testing.T) { requireCreated(t, redisanswers.New(hooked, time.Hour), name) })
+
+	t.Run("its second try still counts the keys", func(t *testing.T) {
+		require.NoError(t, routing.ZAdd(t.Context(), prefix+"idempotency:{limits}:keys", redis.Z{Score: math.Inf(1), Member: "k"}).Err())
+		_, err := redisanswers.NewWithLimits(hooked, time.Hour, httplock.Limits{Keys: 1}).Get(t.Context(), "new")
+		require.ErrorIs(t, err, httplock.ErrFull)
+	})
 
 	t.Run("a client that never does gets an error", func(t *testing.T) {
 		readOnly := func(ctx context.Context, cn *redis.Conn) error { return cn.ReadOnly(ctx).Err() }

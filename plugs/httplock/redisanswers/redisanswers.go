@@ -5,8 +5,7 @@
 // and {limits}:bytes. So the limits apply to each namespace of a database, and all its servers need the same ones.
 //
 // Responses are read from the master, also if the client has read routing or a client-side cache. To that end each GET
-// goes with a SET that changes nothing. With a client that reaches only replicas, as with ReplicaOnly, requests with a new
-// key get 503.
+// goes with a SET that changes nothing. With a client that reaches only replicas, requests with a new key get 503.
 package redisanswers
 
 import (
@@ -59,20 +58,21 @@ func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits h
 
 // Get implements [httplock.Answers].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
-	if a.limits == nil {
-		return answerOf(a.read(ctx, []string{key})[0])
-	}
+	var keys *redis.IntCmd
+	get := a.read(ctx, []string{key}, func(pipe redis.Pipeliner) {
+		if a.limits != nil {
+			keysSet, _ := setsOf(key)
+			keys = pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+		}
+	})[0]
 
-	keysSet, _ := setsOf(key)
-	keys := redis.NewIntCmd(ctx, "zcount", keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
-	answer, err := answerOf(a.read(ctx, []string{key}, keys)[0])
-
-	// An error of the count alone is no reason to refuse a request.
-	isNew := answer == nil && err == nil
-	if isNew && keys.Val() >= int64(a.limits.Keys) {
+	switch {
+	case !errors.Is(get.Err(), redis.Nil):
+		return decode(get)
+	case a.limits != nil && keys.Val() >= int64(a.limits.Keys): // an error of the count alone is no reason to refuse a request
 		return nil, httplock.ErrFull
 	}
-	return answer, err
+	return nil, nil //nolint:nilnil // as Answers wants it
 }
 
 // Put implements [httplock.Answers].
@@ -113,7 +113,7 @@ func (a *Answers) count(ctx context.Context, key string, size int) error {
 		return err
 	}
 
-	gets := a.read(ctx, displaced)
+	gets := a.read(ctx, displaced, func(redis.Pipeliner) {})
 
 	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
 	writes := a.client.Pipeline()
@@ -137,14 +137,6 @@ func setsOf(key string) (keysSet, bytesSet string) {
 		prefix = key[:strings.LastIndex(key, ":")+1]
 	}
 	return prefix + "{limits}:keys", prefix + "{limits}:bytes"
-}
-
-// answerOf returns the answer that get has read, or nil if there is none.
-func answerOf(get *redis.StringCmd) (*httplock.Answer, error) {
-	if errors.Is(get.Err(), redis.Nil) {
-		return nil, nil //nolint:nilnil // as Answers.Get
-	}
-	return decode(get)
 }
 
 func decode(get *redis.StringCmd) (*httplock.Answer, error) {
