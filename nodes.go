@@ -260,7 +260,8 @@ func clusterOfMasters(opt redis.ClusterOptions) []Node {
 }
 
 // Options returns a copy of the node's connection options, credentials included. It returns false for a node that
-// is not a plain Redis server, such as a Sentinel group, an Endpoint or a vote on a Cluster.
+// is not a plain Redis server, such as a Sentinel group, an Endpoint or a vote on a Cluster. For auth_empty_password in
+// an address, Password is a stand-in, which a user with nopass accepts.
 func (n Node) Options() (*redis.Options, bool) {
 	d, ok := n.dialer.(*redisconn.Dialer)
 	if !ok {

@@ -23,7 +23,7 @@ func TestAMistakenAddressIsToldWhatToWrite(t *testing.T) {
 		},
 		"more than a number or a word": {
 			"redis://h?protocol=3,g,f", "redis://h?protocol=3 redis://g", "redis://h?protocol=3,u:SECRET@g", "redis://h?family=0?ssl=true", "redis://h?family=0/2",
-			"redis+cluster://h?timeout=5,ssl=True",
+			"redis+cluster://h?timeout=5,ssl=True", "redis://h?pool_size=5%26db%3D2",
 		},
 		"quotes around it": {`"redis://:SECRET@h"`, `'h:1,g:2'`, ` "h:1" `},
 		"in its password": {

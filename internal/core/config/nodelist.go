@@ -54,6 +54,12 @@ func isAddressEnd(node, separator, rest string) bool {
 		return true
 	}
 
+	// go-redis' URL of a Sentinel group has its password in a parameter, where a comma needs no encoding. Such an address is
+	// refused, and no part of the password may be left over as another node.
+	if strings.Contains(node, "?password=") || strings.Contains(node, "&password=") {
+		return false
+	}
+
 	kind, hosts, ok := strings.Cut(node, "://")
 	takesSeveralHosts := strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")
 	endsAmongHosts := ok && takesSeveralHosts && !strings.ContainsAny(hosts, "/?")

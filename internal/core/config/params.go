@@ -36,12 +36,11 @@ var tuningParams = []string{
 // labelParams are the parameters with which other clients name their connections. Their values are any text.
 var labelParams = []string{"client_name", "identity_suffix", "identitySuffix"}
 
-// These patterns match the values of ignored parameters, as they are written in the address. Anything else may be a part
-// of the address that a wrong separator has joined to the value, such as further nodes or ssl=true, and must not be
-// ignored with it.
+// An ignored parameter may have a part of the address that a wrong separator has joined to its value, such as further
+// nodes or ssl=true. That must not be ignored with it.
 var (
-	tuningValue = regexp.MustCompile(`^[\pL\pN._:+%-]*$`)
-	labelValue  = regexp.MustCompile(`^[^,?\s]*$`)
+	tuningValue = regexp.MustCompile(`^[\pL\pN._:+-]*$`)
+	joinedLabel = regexp.MustCompile(`[,?\s]|://`)
 )
 
 // foreignParams are the parameters of other clients that have another form here. The first that an address has gives the
@@ -96,18 +95,20 @@ func checkForeignParams(query url.Values) error {
 }
 
 // checkIgnoredValues returns an error if the value of an ignored parameter may hide another part of the address. It
-// reads the query as it was written, since a character that is percent-encoded is no separator.
+// reads a label as it was written, where a character that is percent-encoded is no separator.
 func checkIgnoredValues(rawQuery string) error {
 	const separators = "separate nodes with commas and parameters with &"
 	for pair := range strings.SplitSeq(rawQuery, "&") {
-		name, value, _ := strings.Cut(pair, "=")
-		name, _ = url.QueryUnescape(name) // parseQuery has checked the encoding
+		// parseQuery has checked the encoding.
+		name, written, _ := strings.Cut(pair, "=")
+		name, _ = url.QueryUnescape(name)
+		value, _ := url.QueryUnescape(written)
 
 		switch {
 		case slices.Contains(tuningParams, name) && !tuningValue.MatchString(value):
 			return errors.New("has more than a number or a word after " + name + "=; leave that parameter out, and " + separators)
-		case slices.Contains(labelParams, name) && !labelValue.MatchString(value):
-			return errors.New("has a comma, a question mark or a space after " + name + "=; percent-encode it if it belongs to the name, as in %2C for a comma, and " + separators)
+		case slices.Contains(labelParams, name) && joinedLabel.MatchString(written):
+			return errors.New("has a comma, a question mark, a space or a URL after " + name + "=; percent-encode it if it belongs to the name, as in %2C for a comma, and " + separators)
 		}
 	}
 	return nil

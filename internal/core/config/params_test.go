@@ -153,13 +153,19 @@ func TestParams_ThatAreIgnoredMayRepeat(t *testing.T) {
 }
 
 func TestParams_ANameHidesNoFurtherPartOfTheAddress(t *testing.T) {
-	for _, url := range []string{"redis://h?client_name=a,g,f", "redis://h?client_name=a redis://g", "redis://h?identity_suffix=a?ssl=true"} {
+	for _, url := range []string{"redis://h?client_name=a,g,f", "redis://h?client_name=a redis://g", "redis://h?identity_suffix=a?ssl=true", "redis://h?client_name=a|redis://g"} {
 		_, err := config.Parse(url)
 		require.ErrorContains(t, err, "percent-encode it if it belongs to the name", url)
 	}
 }
 
-// The error's two URLs lead to the same place, although each password stands where the other has the other.
+func TestParams_APasswordWithACommaIsNotSplit(t *testing.T) {
+	_, err := redlock.ParseNodes(config.Split("redis://h?master_name=m&password=SEC,RET:99999")...)
+	require.ErrorContains(t, err, "master_name")
+	require.NotRegexp(t, "SEC|RET", err.Error())
+}
+
+// The error shows go-redis' URL and ours. They must lead to the same place, although the two passwords swap positions.
 func TestParams_AdviceForGoRedisSentinelURLIsRight(t *testing.T) {
 	_, err := config.Parse("redis://:SECRET@h:26379/2?addr=g:26379&master_name=m&password=SECRET")
 	require.Error(t, err)
