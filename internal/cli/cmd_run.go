@@ -97,16 +97,17 @@ func (c *runCmd) check(a *app) error {
 		c.ExitFailed = pointerTo(cmp.Or(*c.ExitDone, exitHeld))
 	}
 
-	for flag, code := range map[string]int{
-		"--exit-held": c.ExitHeld, "--exit-done": *c.ExitDone, "--exit-no-quorum": c.ExitNoQuorum, "--exit-lost": c.ExitLost, "--exit-config": c.ExitConfig,
+	// A flag whose default is another flag's value comes after that one, so that the error names the flag that was given.
+	for _, exit := range []struct {
+		flag string
+		code int
+	}{
+		{"--exit-held", c.ExitHeld}, {"--exit-done", *c.ExitDone}, {"--exit-failed", *c.ExitFailed},
+		{"--exit-no-quorum", c.ExitNoQuorum}, {"--exit-lost", c.ExitLost}, {"--exit-config", c.ExitConfig},
 	} {
-		if code < 0 || code > 255 {
-			return &usageError{fmt.Sprintf("%s %d must be from 0 to 255", flag, code)}
+		if exit.code < 0 || exit.code > 255 {
+			return &usageError{fmt.Sprintf("%s %d must be from 0 to 255", exit.flag, exit.code)}
 		}
-	}
-	// --exit-failed comes last. Its default is another flag's value, and the error should name that flag.
-	if code := *c.ExitFailed; code < 0 || code > 255 {
-		return &usageError{fmt.Sprintf("--exit-failed %d must be from 0 to 255", code)}
 	}
 
 	if err := cmp.Or(c.checkWait(a), c.checkPermits()); err != nil {
