@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
@@ -20,11 +21,9 @@ import (
 // and SET are needed, and both pass the client's hooks. Some users may run no script or transaction, and the client of
 // a single member would bypass those hooks.
 
-// After a redirection go-redis reloads a Cluster's slots in the background, at most every 200 ms.
-const (
-	movedPause = 50 * time.Millisecond
-	movedTries = 20
-)
+// movedPauses are the pauses before a read is repeated after a redirection. go-redis reloads a Cluster's slots in the
+// background, at most every 200 ms. The first repeat is immediate, since it may only need the keys as the hooks send them.
+var movedPauses = []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond, 800 * time.Millisecond}
 
 var errMoved = errors.New("redisanswers: the client has not found the key's new master yet, and a replica may lack the answer; " +
 	"try again, or correct the client's ClusterSlots")
@@ -52,32 +51,33 @@ func (w *emptyWrite) SetErr(err error) {
 // commands to the same round trip. It is called for each try, since hooks change the commands that pass them.
 func (a *Answers) read(ctx context.Context, keys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
 	isMoved := func(get *redis.StringCmd) bool { return errors.Is(get.Err(), errMoved) }
-	sentKeys := slices.Clone(keys)
-	for try := 1; ; try++ {
-		gets := a.readOnce(ctx, keys, sentKeys, more)
-		if try == movedTries || !slices.ContainsFunc(gets, isMoved) {
-			return gets
+	gets := a.readOnce(ctx, keys, keys, more)
+
+	for _, pause := range movedPauses {
+		if !slices.ContainsFunc(gets, isMoved) {
+			break
 		}
 
-		// The first try has shown what the hooks make of the keys, and the second needs no more than that.
-		if try == 1 {
-			for i, get := range gets {
-				sentKeys[i] = keyOf(get)
-			}
-			continue
-		}
-
+		// A failover redirects all clients at once, so the jitter spreads their repeats.
 		select {
 		case <-ctx.Done():
 			return gets
-		case <-time.After(movedPause):
+		case <-time.After(hedge.NewJitter().Shorten(pause)):
 		}
+
+		sentKeys := make([]string, len(gets))
+		for i, get := range gets {
+			sentKeys[i] = keyOf(get)
+		}
+		gets = a.readOnce(ctx, keys, sentKeys, more)
 	}
+	return gets
 }
 
 // keyOf returns the key of a GET that has passed the client's hooks, which may have added a prefix.
 func keyOf(get *redis.StringCmd) string { return fmt.Sprint(get.Args()[1]) }
 
+// readOnce is one try of read. sentKeys are the keys as the client's hooks are expected to send them.
 func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
 	pipe := a.client.Pipeline()
 	writes := make([]*emptyWrite, len(keys))
