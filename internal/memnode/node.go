@@ -63,6 +63,7 @@ type Node struct {
 	evicted   int64 // the number of keys that this process has evicted
 	policy    string
 	snapshots bool // INFO reports no append-only file
+	clients   int  // how many INFO reports
 
 	subscriptions map[string][]*subscription // by channel; guarded by mu
 }
@@ -217,6 +218,13 @@ func (n *Node) Replid() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.replid
+}
+
+// ShowClients makes INFO report so many connected clients, whatever connections are open.
+func (n *Node) ShowClients(clients int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clients = clients
 }
 
 // Connections returns how many connections the node has accepted so far, and how many of them are open.

@@ -31,6 +31,8 @@ func (n *Node) info(section string) string {
 			mode = "cluster"
 		}
 		return fmt.Sprintf("redis_version:%s\r\nredis_mode:%s\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n", version, mode, n.runID, n.now().Sub(n.startedAt)/time.Second)
+	case "clients":
+		return fmt.Sprintf("connected_clients:%d\r\n", n.clients)
 	case "memory":
 		return fmt.Sprintf("maxmemory:%d\r\nmaxmemory_policy:%s\r\n", n.maxMemory, n.policy)
 	case "persistence":

@@ -24,6 +24,8 @@ type Host struct {
 	// role answers the commands that a sentinel or a Cluster's member does not leave to Mem, and returns "" for the others.
 	role func(words []string) string
 
+	thread *Thread // nil if commands take no time
+
 	mu      sync.Mutex
 	leadsTo *Host // set for an address of AddName
 	delay   time.Duration
@@ -117,6 +119,9 @@ func (h *Host) serve(c *netConn, out []byte, words []string) []byte {
 		return append(out, respTexts("server", "redis")...)
 	case words[0] == "client" && words[1] == "setname":
 		return append(out, "+OK\r\n"...)
+	case words[0] == "info" && words[1] == "clients":
+		_, open := h.Mem.Connections()
+		return append(out, respText(fmt.Sprintf("connected_clients:%d\r\n", open))...)
 	case words[0] == "subscribe":
 		h.subscribe(c, words[1])
 		return append(out, respList(respText("subscribe"), respText(words[1]), ":1\r\n")...)

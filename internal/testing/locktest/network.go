@@ -50,6 +50,16 @@ func (n *Network) Add(addr string, mem *memnode.Node) *Host {
 	return h
 }
 
+// Hosts returns the hosts that run a server, in no order.
+func (n *Network) Hosts() (hosts []*Host) {
+	for _, h := range n.hosts {
+		if h.Mem != nil {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
+}
+
 // AddName adds an address that leads to another host, which Host.Lead can change.
 func (n *Network) AddName(addr string, to *Host) *Host {
 	h := &Host{Addr: addr, leadsTo: to}
@@ -105,7 +115,7 @@ func (c *NetClient) Dial(_ context.Context, _, addr string) (net.Conn, error) {
 	return &netConn{client: c, host: h, session: session, arrived: make(chan struct{}, 1), closed: make(chan struct{})}, nil
 }
 
-// netConn is a connection to a Host. Write executes the commands at once, and Read delays their answers.
+// netConn is a connection to a Host. Write executes the commands at once, unless the host has a Thread. Read delays their answers.
 type netConn struct {
 	client  *NetClient
 	host    *Host
@@ -114,8 +124,9 @@ type netConn struct {
 	closed  chan struct{}
 	once    sync.Once
 
-	writing sync.Mutex
-	unread  []byte // the beginning of a command; guarded by writing
+	writing    sync.Mutex // guards the two fields below
+	unread     []byte     // the beginning of a command
+	hasWritten bool
 
 	mu      sync.Mutex
 	answers []answer
@@ -136,7 +147,7 @@ func (c *netConn) Write(b []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	c.unread = append(c.unread, b...)
-	var out []byte
+	var commands [][]string
 	for {
 		words, rest := cutCommand(c.unread)
 		if words == nil {
@@ -144,11 +155,30 @@ func (c *netConn) Write(b []byte) (int, error) {
 		}
 		c.unread = rest
 		c.client.count(c.host, Traffic{Commands: 1})
-		out = c.host.serve(c, out, words)
+		commands = append(commands, words)
 	}
 
-	c.send(out)
+	if c.host.thread == nil {
+		c.execute(commands)
+		return len(b), nil
+	}
+
+	cost := len(commands)
+	if !c.hasWritten {
+		cost += HandshakeCommands
+	}
+	c.hasWritten = true
+	c.host.thread.schedule(cost, func() { c.execute(commands) })
 	return len(b), nil
+}
+
+// execute runs the commands on the host, and sends their answers.
+func (c *netConn) execute(commands [][]string) {
+	var out []byte
+	for _, words := range commands {
+		out = c.host.serve(c, out, words)
+	}
+	c.send(out)
 }
 
 // cutCommand returns the first command in b and the bytes behind it, or nil if the command is incomplete.
