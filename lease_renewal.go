@@ -130,6 +130,7 @@ func (ld *leaseDriver) Tick(now clock.Moment) {
 		// the node at once.
 		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant)
 	}
+	ld.recordRenewal(now)
 	ld.schedule()
 	ld.mu.Unlock()
 
@@ -138,6 +139,14 @@ func (ld *leaseDriver) Tick(now clock.Moment) {
 		ld.sendExtends(extend, again, now)
 	}
 	ld.apply(&fx)
+}
+
+// recordRenewal tells the nodes by when the round in flight needs their answers, if there is one. They wait less patiently
+// for a silent connection as that time comes near. ld.mu must be held.
+func (ld *leaseDriver) recordRenewal(now clock.Moment) {
+	if s := &ld.state; s.Phase == protocol.Held && s.InFlight {
+		ld.l.nodes.Deployment.Demand.RecordRenewal(s.Validity.End()-s.Margin(), now.Mono)
+	}
 }
 
 // extendCall returns the call of the round in flight. ld.mu must be held.
@@ -354,6 +363,7 @@ func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- 
 	if sent {
 		ld.prepareFor(ttl)
 		ld.state.BeginExtend(ttl, now)
+		ld.recordRenewal(now)
 		extend = ld.extendCall()
 		if written != nil {
 			extend.Written = written

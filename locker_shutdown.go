@@ -81,6 +81,7 @@ func (l *Locker) finishLongDeletes(ctx context.Context, reportBlocked func(names
 		return
 	}
 
+	l.nodes.Deployment.Demand.RecordExit()
 	names := l.namesOfKeys(l.nodes.AwaitLongDeletes(ctx))
 	if len(names) > 0 {
 		reportBlocked(names)
@@ -143,6 +144,7 @@ func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		// Refuse new calls, and end the leases and the waits.
 		l.stop()
+		l.nodes.Deployment.Demand.RecordExit()
 		l.lists.Finish()
 		close(l.nodes.Closed)
 		for _, e := range l.sched.Close() {

@@ -65,7 +65,7 @@ func (c *electCmd) Run(a *app) error {
 
 // campaignOn takes part in the election on nodes.
 func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes []redlock.Node) error {
-	l, err := redlock.New(nodes, append(a.options(), r.renewals.hook())...)
+	l, err := r.newLocker(a, nodes, r.renewals.hook())
 	if err != nil {
 		return r.exitWith(a, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file is the main path of run: acquire the lock, run the command under a supervisor, record the outcome, and
@@ -141,10 +142,21 @@ func (c *runCmd) Run(a *app) error {
 	return a.inPrefixOrder(func() error { return c.runOn(a, s, nodes) })
 }
 
+// newLocker returns a Locker for the command's lease. It knows that a renewal is of no use once the grace period has begun.
+func (c *runCmd) newLocker(a *app, nodes []redlock.Node, more ...redlock.Option) (*redlock.Locker, error) {
+	l, err := redlock.New(nodes, append(a.options(), more...)...)
+	if err != nil {
+		return nil, err
+	}
+
+	nodeset.Of(l).Deployment.Demand.SetGrace(time.Duration(c.Grace))
+	return l, nil
+}
+
 // runOn acquires the lock on nodes, and runs the command.
 func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) error {
 	log := &deferredLog{w: a.logOutput(), passThrough: !c.shouldDeferLog(), quiet: c.Quiet}
-	l, err := redlock.New(nodes, append(a.options(), c.renewals.hook(), redlock.WithLogger(logTo(log)))...)
+	l, err := c.newLocker(a, nodes, c.renewals.hook(), redlock.WithLogger(logTo(log)))
 	if err != nil {
 		return c.exitWith(a, err)
 	}

@@ -74,7 +74,7 @@ func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Leas
 	}
 
 	// The first Locker already logs the nodes' faults.
-	l, err := redlock.New(a.eitherPrefixOn, append(a.options(), redlock.WithKeyPrefix(""), redlock.WithLogger(logTo(io.Discard)), c.renewals.signalHook())...)
+	l, err := c.newLocker(a, a.eitherPrefixOn, redlock.WithKeyPrefix(""), redlock.WithLogger(logTo(io.Discard)), c.renewals.signalHook())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,8 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -48,4 +50,24 @@ func TestLossOf_IncludesTheErrorsOfTheFailedRenewal(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A crowded server gets a second connection only when a renewal needs it. That must be before the command is stopped.
+func TestNewLocker_ReplacesADroppedConnectionBeforeTheGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const grace = locktest.DefaultTTL / 2
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].ShowClients(1000)
+
+		a := &app{flags: &grammar{TTL: duration(locktest.DefaultTTL), MaxTTL: duration(locktest.DefaultTTL), Prefix: config.DefaultPrefix}}
+		l, err := (&runCmd{Grace: duration(grace)}).newLocker(a, []redlock.Node{redlock.NodeOver(mems[0].Dialer())}, locktest.NoLog)
+		require.NoError(t, err)
+		defer l.Close()
+		lease, err := l.Acquire(t.Context(), "job")
+		require.NoError(t, err)
+
+		mems[0].DropSilently()
+		time.Sleep(time.Until(lease.Until()) - grace)
+		require.Greater(t, time.Until(lease.Until()), grace)
+	})
 }

@@ -83,3 +83,10 @@ type WatchedConn interface {
 	// batch, which Receive still returns. No batch may be in flight, and the channel of an earlier call must be closed.
 	Watch() <-chan struct{}
 }
+
+// AcknowledgedConn is implemented by a [Conn] that can ask the kernel about its socket.
+type AcknowledgedConn interface {
+	// IsCutOff reports whether the kernel has had to send something again, which is still not acknowledged. The host of a slow
+	// server acknowledges, and so does a proxy. So false shows nothing. It may be called at any time, from any goroutine.
+	IsCutOff() bool
+}

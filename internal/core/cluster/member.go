@@ -43,10 +43,13 @@ type member struct {
 	lastRound    atomic.Pointer[round] // nil until one has ended
 }
 
+// spareFor is the pause after a member that owns no bucket could not be dialled. It only delays a proof.
+const spareFor = 2 * time.Second
+
 func newMember(o *Owners, addr string) *member {
 	ctx, forget := context.WithCancel(o.ctx)
 	return &member{
-		owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), pace: hedge.Pace{Demand: o.demand},
+		owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), pace: hedge.Pace{Patience: o.patience},
 		viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1),
 	}
 }
@@ -84,7 +87,7 @@ func (m *member) connectSince(ctx context.Context, before uint64) (l *link, isNe
 
 		defer func() { m.dials.Store(m.owners.dials.Add(1)) }()
 		l, m.dialErr = hedge.Do(ctx, m.attempts(m.open))
-		m.spareUntil = time.Now().Add(hedge.NewJitter().Shorten(redialAfter))
+		m.spareUntil = time.Now().Add(hedge.NewJitter().Shorten(spareFor))
 		if m.dialErr == nil {
 			m.use(l)
 		}
@@ -125,7 +128,7 @@ func (m *member) openAt(ctx context.Context, addr string) (*link, error) {
 	}
 
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
-	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, o.demand, &o.wg, alarms))
+	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, o.patience, &o.wg, alarms))
 	l.serial = m.links.Add(1)
 
 	// A bucket will need the node ID, and must not wait a round trip for it. An address that no reply has shown is dialed
@@ -181,8 +184,7 @@ func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	defer cancel()
 	defer context.AfterFunc(silence, cancel)()
 
-	// A server that is known to be slow gets more time, or each of its replies would cost a second connection.
-	l.watchdog.AwaitUnusual(whileSilent)
+	l.watchdog.AwaitReason(whileSilent, l.conn)
 	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
 	if !ok {
 		return l

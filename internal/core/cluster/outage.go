@@ -94,7 +94,7 @@ func (o *Owners) handleNewOwners() {
 	clear(o.outages)
 	o.mu.Unlock()
 
-	o.demand.Hurry()
+	o.patience.Hurry()
 	o.redialBuckets()
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,9 +22,9 @@ type Owners struct {
 	clock   clock.Source
 	timeout time.Duration
 
-	testMode     bool          // set by Join; miniredis may play the Cluster (double.go)
-	takesProxies bool          // set by Join for best effort; a link need not show its member's node ID (sender.go)
-	demand       *hedge.Demand // set by Join
+	testMode     bool            // set by Join; miniredis may play the Cluster (double.go)
+	takesProxies bool            // set by Join for best effort; a link need not show its member's node ID (sender.go)
+	patience     *hedge.Patience // set by Join; that of the first vote serves all
 
 	ctx    context.Context // for dials and lookups; canceled by Unfollow
 	cancel context.CancelFunc
@@ -72,8 +73,9 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	c.Votes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
 	o.takesProxies = !c.Deployment.HasQuarantine()
-	o.demand = c.Deployment.Demand
-	o.lookupPace = hedge.Pace{Demand: o.demand, IsRoutine: true}
+	o.patience = cmp.Or(o.patience, c.Patience)
+	o.lookupPace = hedge.Pace{Patience: o.patience}
+	c.Patience = o.patience
 
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {

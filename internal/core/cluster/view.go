@@ -145,9 +145,11 @@ func hasID(masters []BucketOwner, id string) bool {
 // mastersWithSlots returns up to 64 masters that have slots, starting with those that own buckets. The others are
 // included because they also vote in a failover (hazard H12).
 func (v *mergedView) mastersWithSlots() (all []BucketOwner) {
-	for _, o := range slices.Concat(v.Owners[:], v.bucketless) {
-		if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
-			all = append(all, o)
+	for _, owners := range [...][]BucketOwner{v.Owners[:], v.bucketless} { // not joined, since each lookup comes here many times
+		for _, o := range owners {
+			if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
+				all = append(all, o)
+			}
 		}
 	}
 	return all

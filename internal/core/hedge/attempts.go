@@ -46,8 +46,8 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 	outcomes := make(chan outcome[T])
 	var stops []context.CancelFunc
 	for newest := 0; ctx.Err() == nil; newest++ {
-		hurry := a.Pace.Demand.nextHurry() // from before the attempt, which may miss the news
-		pause := time.After(a.Pace.pause(newest, a.Timeout))
+		wait := a.Pace.newWait(newest, a.Timeout) // from before the attempt, which may miss the news of a new master
+		pause := wait.review()
 		stops = append(stops, a.start(ctx, newest, outcomes))
 
 		// The next attempt begins once the newest is late or has failed, and the pause is over.
@@ -69,10 +69,13 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 					ReportLate(ctx, o.err)
 				}
 			case <-pause:
-				pause = nil
-			case <-hurry:
-				pause = nil
-				hurry = nil
+				pause = wait.review()
+			case <-wait.hurried:
+				wait.shorten()
+				pause = wait.review()
+			case <-wait.woken:
+				wait.shorten()
+				pause = wait.review()
 			case <-ctx.Done():
 				return value, diag.ErrClosed
 			}
@@ -137,11 +140,9 @@ func Retry[T any](ctx context.Context, a Attempts[T]) (value T, ok bool) {
 
 		ReportLate(ctx, err)
 		a.Pace.recordMiss()
-		select {
-		case <-time.After(a.Pace.pause(1, a.Timeout)):
-		case <-a.Pace.Demand.nextHurry():
-		case <-ctx.Done():
-		}
+
+		// The callers have the refusal, which says more than a timeout would.
+		a.Pace.newWait(1, a.Timeout).await(Patient(ctx), a.Timeout)
 	}
 }
 

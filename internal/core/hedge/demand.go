@@ -20,8 +20,8 @@ type Need uint8
 // The needs, from the least to the most urgent.
 const (
 	Resting Need = iota // no lease or debt, and no call for RestAfter
-	InUse               // a later connection only delays a lock, or a vote that the leases can do without
-	Holding             // a later connection may cost a lease, or leave a lock blocked for long
+	InUse               // a later connection only delays a lock
+	Holding             // the Locker has a lease, or owes the delete of something that blocks a lock for long
 )
 
 // Demand follows the Need of one Locker. It admits and refuses no dial: each activity reads it, and paces itself. It is
@@ -29,15 +29,14 @@ const (
 type Demand struct {
 	clock       clock.Source
 	holdsLeases func() bool
-	canSpare    atomic.Bool // see RecordSpare
 
 	// The times are monotonic.
-	calledAt   atomic.Int64 // lags by up to callSlack
-	wokenAt    atomic.Int64 // of the last call that came wakeAfter or more behind another
-	owedAt     atomic.Int64 // of the last RecordDebt
-	shortTTLAt atomic.Int64 // of the last call with a TTL below minSparingTTL; lags by up to callSlack
+	calledAt atomic.Int64 // lags by up to callSlack
+	wokenAt  atomic.Int64 // of the last call that came wakeAfter or more behind another
+	owedAt   atomic.Int64 // of the last RecordDebt
 
-	hurried atomic.Pointer[chan struct{}] // closed and replaced by Hurry
+	woken    signal // raised with each change of wokenAt
+	deadline deadline
 }
 
 // callSlack is how old a time of Demand may get before a call updates it. Stores of every call would contend.
@@ -51,16 +50,10 @@ func NewDemand(source clock.Source, holdsLeases func() bool) *Demand {
 	}
 
 	d := &Demand{clock: source, holdsLeases: holdsLeases}
-	for _, at := range []*atomic.Int64{&d.calledAt, &d.wokenAt, &d.owedAt, &d.shortTTLAt} {
+	for _, at := range []*atomic.Int64{&d.calledAt, &d.wokenAt, &d.owedAt} {
 		at.Store(int64(clock.Quick(source).Mono - time.Hour))
 	}
-	d.hurried.Store(newSignal())
 	return d
-}
-
-func newSignal() *chan struct{} {
-	signal := make(chan struct{})
-	return &signal
 }
 
 // Need returns the Locker's present need.
@@ -70,56 +63,22 @@ func (d *Demand) Need() Need {
 	}
 
 	now := clock.Quick(d.clock).Mono
-	hasStake := d.holdsLeases() || since(&d.owedAt, now) < RestAfter
-	canSpare := d.canSpare.Load() && !d.hasShortTTLs()
 	switch {
-	case hasStake && !canSpare:
+	case d.holdsLeases() || since(&d.owedAt, now) < RestAfter:
 		return Holding
-	case hasStake, since(&d.calledAt, now) < RestAfter:
+	case since(&d.calledAt, now) < RestAfter:
 		return InUse
 	}
 	return Resting
 }
 
-// hasShortTTLs reports whether the Locker holds leases, and some may have a TTL below minSparingTTL.
-func (d *Demand) hasShortTTLs() bool {
-	if d == nil {
-		return true
-	}
-	return since(&d.shortTTLAt, clock.Quick(d.clock).Mono) < minSparingTTL && d.holdsLeases()
-}
-
 func since(at *atomic.Int64, now time.Duration) time.Duration { return now - time.Duration(at.Load()) }
-
-// minSparingTTL is the shortest TTL with which a lease can spare a slow node. A shorter key may expire there during a pause
-// between attempts, and the node would then be of no use to the lease if another failed.
-const minSparingTTL = 4 * maxPauseInUse
-
-// RecordTTL records that a lease is acquired or renewed for ttl, at the monotonic time now.
-func (d *Demand) RecordTTL(ttl, now time.Duration) {
-	if d != nil && ttl < minSparingTTL && since(&d.shortTTLAt, now) >= callSlack {
-		d.shortTTLAt.Store(int64(now))
-	}
-}
 
 // RecordDebt records that a node is owed the delete of something that would block other clients for long. That counts like
 // a lease for RestAfter, since the process may exit at any time, and nobody else would send the delete.
 func (d *Demand) RecordDebt(now time.Duration) {
 	if d != nil {
 		d.owedAt.Store(int64(now))
-	}
-}
-
-// RecordSpare records whether a node is slow while the others are a quorum. When that ends, a lease may need a
-// node at once.
-func (d *Demand) RecordSpare(canSpare bool) {
-	if d == nil {
-		return
-	}
-
-	couldSpare := d.canSpare.Swap(canSpare)
-	if couldSpare && !canSpare && d.Need() == Holding {
-		d.Hurry()
 	}
 }
 
@@ -132,7 +91,7 @@ func (d *Demand) SinceCall(now time.Duration) time.Duration {
 }
 
 // RecordCall records that the program uses the Locker at the monotonic time now. A call that follows a gap
-// wakes the Locker: it ends the pauses between attempts.
+// wakes the Locker: on a quiet server it ends the waits for a second connection.
 func (d *Demand) RecordCall(now time.Duration) {
 	gap := d.SinceCall(now)
 	if gap < callSlack {
@@ -142,7 +101,7 @@ func (d *Demand) RecordCall(now time.Duration) {
 	// wokenAt comes first, so that a concurrent call that finds no gap also finds the Locker just woken.
 	if gap >= wakeAfter {
 		d.wokenAt.Store(int64(now))
-		d.Hurry()
+		d.woken.raise()
 	}
 	d.calledAt.Store(int64(now))
 }
@@ -152,18 +111,10 @@ func (d *Demand) HasWokenSince(at time.Duration) bool {
 	return d != nil && time.Duration(d.wokenAt.Load()) >= at
 }
 
-// Hurry ends the pause that each [Do] of the Locker is in, and a long [Watchdog.AwaitUnusual]. It is for news that makes another attempt worth its cost, such
-// as a new master.
-func (d *Demand) Hurry() {
-	if d != nil {
-		close(*d.hurried.Swap(newSignal()))
-	}
-}
-
-// nextHurry returns a channel that the next Hurry closes.
-func (d *Demand) nextHurry() <-chan struct{} {
+// nextWaking returns a channel that is closed when a call next wakes the Locker.
+func (d *Demand) nextWaking() <-chan struct{} {
 	if d == nil {
 		return nil
 	}
-	return *d.hurried.Load()
+	return d.woken.next()
 }

@@ -10,15 +10,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-func isSignalled(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 func TestDemand_RestsWithoutCallsOrLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := clock.System()
@@ -35,17 +26,4 @@ func TestDemand_RestsWithoutCallsOrLeases(t *testing.T) {
 		holds = true
 		require.Equal(t, Holding, d.Need())
 	})
-}
-
-func TestDemand_HurriesWhenLeasesCanNoLongerSpareANode(t *testing.T) {
-	d := NewDemand(clock.System(), func() bool { return true })
-	hurry := d.nextHurry()
-
-	d.RecordSpare(true)
-	require.Equal(t, InUse, d.Need())
-	require.False(t, isSignalled(hurry))
-
-	d.RecordSpare(false)
-	require.Equal(t, Holding, d.Need())
-	require.True(t, isSignalled(hurry))
 }

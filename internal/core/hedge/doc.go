@@ -7,11 +7,13 @@
 // ([ReportLate]).
 //
 //   - A [Timer] notices that a step of connecting is late, and a [Watchdog] that an open connection is silent.
-//   - [Do] starts further attempts beside a late one, and takes the first that succeeds. Its [Pace] spaces them
-//     out, unless the Locker's [Demand] shows that a lease is at stake.
+//   - A node's [Patience] decides when a late request gets a second connection. Start there. It reads the Locker's
+//     [Demand], which knows whether callers wait, and by when a lease needs an answer.
+//   - [Do] starts further attempts beside a late one, and takes the first that succeeds. Its [Pace] remembers how late
+//     the last ones were.
 //   - [InTurn] runs work that several callers share, and tells each of them when it is late.
 //   - A [Poll] asks several servers, and knows which of them are late.
 //
 // Packages node, sentinel, cluster and redisconn use it for dials and for lookups of the master. It knows nothing of
-// votes, and of leases only whether there are any.
+// votes, and of leases only whether there are any, and when the next one ends.
 package hedge

@@ -2,21 +2,22 @@ package hedge
 
 import (
 	"context"
-	"os"
 	"sync"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // Watchdog notices that a connection is silent: it has batches of commands in flight, and has answered none for the
 // node timeout. It is safe for concurrent use. Its timer is set at most once per timeout, so a batch costs only a clock
 // reading.
 type Watchdog struct {
-	timeout time.Duration
-	group   *sync.WaitGroup
-	alarms  Alarms
-	shared  *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
-	demand  *Demand
-	jitter  Jitter
+	timeout  time.Duration
+	group    *sync.WaitGroup
+	alarms   Alarms
+	shared   *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
+	patience *Patience
+	jitter   Jitter
 
 	mu        sync.Mutex
 	inFlight  int
@@ -51,8 +52,8 @@ const (
 // shared is nil except in a Redis Cluster, where the buckets (groups of lock names) on one master use one connection.
 // Each bucket has a Watchdog for its own batches, and shared is that of the whole connection. A bucket is not silent
 // while other buckets get answers, and only shared calls OnSlow.
-func NewWatchdog(timeout time.Duration, shared *Watchdog, demand *Demand, group *sync.WaitGroup, alarms Alarms) *Watchdog {
-	return &Watchdog{timeout: timeout, shared: shared, demand: demand, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
+func NewWatchdog(timeout time.Duration, shared *Watchdog, patience *Patience, group *sync.WaitGroup, alarms Alarms) *Watchdog {
+	return &Watchdog{timeout: timeout, shared: shared, patience: patience, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
 }
 
 // RecordSend records that a batch is about to be written.
@@ -97,10 +98,11 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 
 // slowPause returns for how long all replies must be late before the next OnSlow. w.mu must be held.
 func (w *Watchdog) slowPause() time.Duration {
-	if w.demand.hasShortTTLs() { // such a lease cannot wait for a longer pause
-		return slowFor
+	pause := w.jitter.Shorten(slowFor << w.slowTries)
+	if left, isDue := w.patience.Demand().leaseLeft(); isDue {
+		return min(pause, max(left, slowFor))
 	}
-	return w.jitter.Shorten(slowFor << w.slowTries)
+	return pause
 }
 
 // Stop ends a silence, and begins no other.
@@ -129,11 +131,10 @@ func (w *Watchdog) Silence() context.Context {
 	return w.silence
 }
 
-// maxUsual limits for how long a Locker that is Holding blames a silence on a slow server, before it tries a second
-// connection.
+// maxUsual is for how long even a lease that is about to end blames a silence on a server that is known to be slow.
 const maxUsual = time.Second
 
-// ExpectLate makes [Watchdog.AwaitUnusual] hold back a second connection until the batch that is about to be written is
+// ExpectLate makes [Watchdog.AwaitReason] hold back a second connection until the batch that is about to be written is
 // late by maxUsual. The silence itself still begins at the timeout.
 //
 // It is for a lease renewal, when the connection of the previous renewal ended before the reply. If only the server's
@@ -148,34 +149,30 @@ func (w *Watchdog) ExpectLate() {
 	w.expected = time.Now().Add(w.timeout + maxUsual)
 }
 
-// AwaitUnusual is called in a silence, before a second connection is tried. It waits while the silence is expected, or
-// for as long as the last reply took if that was late, within a limit that depends on the Locker's need. A slow server would otherwise
-// get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
-func (w *Watchdog) AwaitUnusual(ctx context.Context) {
+// AwaitReason is called in a silence of conn, and waits until there is a reason for a second connection, or ctx ends. A wait of
+// more than the timeout counts as a late request of ctx.
+func (w *Watchdog) AwaitReason(ctx context.Context, conn backend.Conn) {
+	// A server that is known to be slow gets as long again as its last reply took, or each reply would cost a connection.
 	w.mu.Lock()
-	usual := time.Until(w.expected)
+	sent := w.since
+	usual := max(0, time.Until(w.expected))
 	if w.lastTrip > w.timeout {
 		usual = max(usual, w.lastTrip)
 	}
 	w.mu.Unlock()
-	if usual <= 0 {
-		return
-	}
 
-	hurry := w.demand.nextHurry()
-	limit := maxUsual
-	if need := w.demand.Need(); need != Holding {
-		limit = need.longestPause()
-	} else {
-		hurry = nil // this wait keeps a slow renewal from being cut off (ExpectLate)
+	need := w.patience.Demand().Need()
+	silentAfter := time.Since(sent)
+	wait := w.patience.newWait(sent)
+	wait.usual = usual
+	wait.quiet = silentAfter + min(usual, need.longestPause())
+	if need == Holding {
+		wait.least = silentAfter + min(usual, maxUsual) // or a slow renewal would be cut off; see ExpectLate
 	}
-
-	ReportLate(ctx, os.ErrDeadlineExceeded)
-	select {
-	case <-time.After(min(usual, limit)):
-	case <-hurry:
-	case <-ctx.Done():
+	if c, ok := conn.(backend.AcknowledgedConn); ok {
+		wait.isCutOff = c.IsCutOff
 	}
+	wait.await(ctx, w.timeout)
 }
 
 // beginWait restarts the timeout. w.mu must be held.

@@ -198,7 +198,8 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	b = p.newBatch()
 	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
 
-	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > helloEvery {
+	recounts := n.Patience.TakeRecount(now.Mono)
+	if recounts || p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > helloEvery {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {

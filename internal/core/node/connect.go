@@ -65,7 +65,7 @@ func (v *Voter) dial() {
 
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
-		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, v.dials.Demand, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
+		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, v.state.Patience, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.closing {
 			return nil // an aborted dial says nothing about the node
 		}
@@ -108,6 +108,7 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 // handleSilence fails the callers of a silent connection, and replaces it if a second connection answers first.
 func (v *Voter) handleSilence(silence context.Context) {
 	var drops int
+	var conn backend.Conn
 	var watchdog *hedge.Watchdog // nil if there is nothing to wait for
 	v.update(func(p *Pipeline, now clock.Moment) (results []Result) {
 		// The reply may have come while this goroutine waited for the mutex.
@@ -115,6 +116,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 			results = p.MarkSilent(now)
 			if !p.mustAbort() {
 				drops = p.drops
+				conn = v.conn
 				watchdog = v.watchdog
 			}
 		}
@@ -124,9 +126,9 @@ func (v *Voter) handleSilence(silence context.Context) {
 		return
 	}
 
-	// Without this wait, a server that is known to be slow would get a second connection for every reply.
-	watchdog.AwaitUnusual(silence)
-	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
+	ctx := v.withOvertime(silence, (*Pipeline).MarkStalled)
+	watchdog.AwaitReason(ctx, conn)
+	second, ok := hedge.Retry(ctx, v.attempts(v.openAndGreet))
 	if ok {
 		v.replaceBy(second, drops, func(*Pipeline) bool { return silence.Err() == nil })
 	}

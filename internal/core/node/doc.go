@@ -90,15 +90,15 @@
 //
 // # When a node is slow
 //
-// The node timeout fails the callers, but the connection and its renewals go on (late.go). The Voter dials a second
+// The node timeout fails the callers, but the connection and its renewals go on (late.go). The Voter may dial a second
 // connection meanwhile, and replaces the first only if the second answers sooner (connect.go).
 //
 // # How often a node in trouble is tried
 //
 // A clock paces each retry, and the callers' traffic does not. A node that is down is dialled after a backoff, and a few
 // times sooner for a caller (redial.go). While nothing needs it, it gets only the idle dials (idle.go). Deletes that it has
-// refused are repeated at a fixed rate (owed.go). The attempts beside a late connection back off unless a lease depends
-// on them (package hedge, trouble.go). The buckets of a Cluster's master share these retries (siblings.go).
+// refused are repeated at a fixed rate (owed.go). An attempt beside a late connection needs a reason
+// (hedge.Patience). The buckets of a Cluster's master share these retries (siblings.go).
 //
 // # Order of calls
 //

@@ -209,6 +209,7 @@ func (n *State) learnHello(r *backend.Reply, dropping bool, sent clock.Instant, 
 func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 	n.server.facts = *f
 	n.server.known = true
+	n.Patience.RecordClients(f.Clients, now.Mono)
 	n.correctTime(f.Time, sent, now)
 
 	if f.KillRefused != nil {

@@ -163,10 +163,6 @@ func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
 
 	d := p.n.Deployment
 	d.Demand.RecordCall(now.Mono)
-	if c.Op == backend.Acquire || c.Op == backend.Extend {
-		d.Demand.RecordTTL(min(c.TTL, d.MaxTTL), now.Mono)
-	}
-
 	p.n.inquiry.hasCallers = p.n.Kind == Bucket
 	d.endIdleness(c)
 }

@@ -25,6 +25,9 @@ const (
 	maxInquiryWait   = time.Second
 )
 
+// CrowdInquiryWait is the pause between all rounds if the server is crowded.
+const CrowdInquiryWait = 2 * maxInquiryWait
+
 // InquiryLinger is for how long the connections of an inquiry round are kept for the next. All clients inquire at once, and
 // a handshake costs a server far more than a query.
 const InquiryLinger = 3 * maxInquiryWait
@@ -129,7 +132,13 @@ func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	last := n.inquiry
 	wait := min(max(last.wait*5/4, firstInquiryWait), maxInquiryWait)
 	found := n.judgePeers(n.originOf(q.seal), peers)
-	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(wait), found: found, of: q.seal, readAt: last.readAt}
+
+	// One proof serves all clients, and some client of a crowd is always asking.
+	pause := wait
+	if n.Patience.IsCrowded() {
+		pause = CrowdInquiryWait
+	}
+	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(pause), found: found, of: q.seal, readAt: last.readAt}
 
 	isReadDue := last.wait == 0 || last.hasCallers || now.Mono >= last.readAt
 	mayBeProven := found != noProof || peers.MissesReplica()

@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -88,9 +89,13 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		return nil
 	}
 
-	// Checks in a row would keep the master confirmed, and so cost a slow server the probes of a Locker that is in use.
-	if p.isUnneeded(now) {
-		p.paceTestAt = now.Mono + p.n.Deployment.jitterIdlePause(maxIdlePause)
+	switch d := p.n.Deployment; {
+	case p.isUnneeded(now):
+		// Checks in a row would keep the master confirmed, and so cost a slow server the probes of a Locker that is in use.
+		p.paceTestAt = now.Mono + d.jitterIdlePause(maxIdlePause)
+	case p.n.Kind == Bucket && p.n.Patience.IsCrowded():
+		// Checks in a row from all buckets of all clients would keep the master late for good. A call ends the pause.
+		p.paceTestAt = now.Mono + d.Jitter.Shorten(hedge.CrowdPause)
 	}
 
 	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0

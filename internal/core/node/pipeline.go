@@ -134,7 +134,7 @@ type Pipeline struct {
 	dialledAt  time.Duration // monotonic: when the last dial began, or the open connection was given up
 	retryAt    time.Duration // monotonic: when the next dial is due in phaseDown (redial.go)
 	earlyDials Allowance
-	paceTestAt time.Duration // monotonic: a resting Locker tests a slow connection again only then; else 0 (late.go)
+	paceTestAt time.Duration // monotonic: a slow connection is tested again only then, or for a call; else 0 (late.go)
 
 	// idleDials is on while the pipeline dials although nothing needs the node (idle.go). It is in phaseDown between those
 	// dials. Their failures are not reported, and the first call ends them.

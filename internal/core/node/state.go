@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -31,8 +32,9 @@ type Config struct {
 	Name       string
 	DB         int
 	Deployment *Deployment
-	Timeout    time.Duration // the Locker's node timeout, after which a request is late
-	Lag        time.Duration // how long a replaced master of this vote may continue to grant locks
+	Patience   *hedge.Patience // shared by all buckets of a Cluster
+	Timeout    time.Duration   // the Locker's node timeout, after which a request is late
+	Lag        time.Duration   // how long a replaced master of this vote may continue to grant locks
 }
 
 // IsGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.

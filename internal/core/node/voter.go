@@ -42,10 +42,10 @@ type Voter struct {
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below, except state.Config
-	state   *Machine
-	expiry  expiryTimer
-	trouble trouble // as the Deployment was last told
+	mu         sync.Mutex // guards the fields below, except state.Config
+	state      *Machine
+	expiry     expiryTimer
+	isTroubled bool // as the Deployment was last told
 
 	// The connections (connect.go). dial sets conn and watchdog, and a WantHangUp clears conn. replaceBy leaves a
 	// connection in second, which the next dial takes unless the master has changed meanwhile.
@@ -92,7 +92,7 @@ type Follower interface {
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
 	v := &Voter{state: NewMachine(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
 	v.follower, _ = d.(Follower)
-	v.dials.Demand = c.Deployment.Demand
+	v.dials.Patience = c.Patience
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }

@@ -77,6 +77,7 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 
 	for i, n := range nodes {
 		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
+		c.Patience = hedge.NewPatience(s.Deployment.Demand)
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag = lagging.Lag()
 		}

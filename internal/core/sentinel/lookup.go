@@ -61,7 +61,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	needed, giveUp := context.WithCancelCause(w.ctx)
 	// The limit has room for the roster, and for the sentinels that the last lookup and this one have discovered.
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
-		if err := w.overdue.await(ctx, addr, w.timeout/4); err != nil {
+		if err := w.overdue.await(ctx, addr); err != nil {
 			return Report{}, err
 		}
 		return w.ask(ctx, needed, r, addr)
@@ -163,10 +163,11 @@ func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Rep
 	admitNext := sync.OnceFunc(func() { <-sem })
 	defer admitNext()
 
+	began := time.Now()
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	settle := func() {
-		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx.Done(), addr)
+		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx, addr, began)
 		if !isKept {
 			cancel()
 		}

@@ -6,45 +6,49 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/usercode"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file keeps lookups from dialling a slow sentinel again and again. They end with a majority, and cancelling the late
-// query would close its connection. So that query goes on, and is called overdue. Lookups ask its sentinel only if the others
-// do not soon give them a majority. The answer to an overdue query confirms nothing, since its lookup is over.
+// query would close its connection. So that query goes on, and is called overdue. Another query needs a second connection, and
+// so a reason (hedge.Patience). The answer to an overdue query confirms nothing, since its lookup is over.
 
-// overdueQueries has the sentinels whose last query was late. The zero value is ready for use.
+// overdueQueries has the overdue query of each sentinel. It is safe for concurrent use.
 type overdueQueries struct {
+	patience *hedge.Patience
+	timeout  time.Duration
+
 	mu sync.Mutex
-	at map[string]<-chan struct{} // by address; closed when the overdue query ends, and nil if there has been none yet
+	at map[string]overdueQuery // by address
 }
 
-// keep reports whether a late query, whose lookup has succeeded without it, is to go on. ended is closed when the query ends.
-func (o *overdueQueries) keep(ended <-chan struct{}, addr string) (isKept bool) {
+// overdueQuery is a query that goes on without its lookup.
+type overdueQuery struct {
+	ctx     context.Context // ends with the query
+	triedAt time.Time       // when the last query to its sentinel began that became late
+}
+
+// keep reports whether the late query of ctx, whose lookup has succeeded without it, is to go on. Only one to each sentinel is.
+func (o *overdueQueries) keep(ctx context.Context, addr string, began time.Time) (isKept bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	// Forgetting the addresses of sentinels that are gone costs the others only a connection.
 	if o.at == nil || len(o.at) > 3*MaxSentinels {
-		o.at = make(map[string]<-chan struct{})
+		o.at = make(map[string]overdueQuery)
 	}
 
-	// After one late query the connection may only have been dropped, and a new one is the cure.
-	last, wasLate := o.at[addr]
-	if !wasLate {
-		o.at[addr] = nil
-		return false
+	q := o.at[addr]
+	isKept = !q.isRunning()
+	if isKept {
+		q.ctx = ctx
 	}
-	if isRunning(last) {
-		return false
-	}
-
-	o.at[addr] = ended
-	return true
+	q.triedAt = began
+	o.at[addr] = q
+	return isKept
 }
 
-// isRunning reports whether ended belongs to a query that goes on.
-func isRunning(ended <-chan struct{}) bool { return ended != nil && !usercode.IsDone(ended) }
+func (q overdueQuery) isRunning() bool { return q.ctx != nil && q.ctx.Err() == nil }
 
 // forget records that a query to addr has ended in time.
 func (o *overdueQueries) forget(addr string) {
@@ -53,19 +57,28 @@ func (o *overdueQueries) forget(addr string) {
 	delete(o.at, addr)
 }
 
-// await gives the other sentinels a head start if the one at addr has an overdue query. It fails if the lookup ends first.
-func (o *overdueQueries) await(lookup context.Context, addr string, headStart time.Duration) error {
+// await waits until the sentinel at addr may be asked, and fails if the lookup ends first.
+func (o *overdueQueries) await(lookup context.Context, addr string) error {
 	o.mu.Lock()
-	ended := o.at[addr]
+	q := o.at[addr]
 	o.mu.Unlock()
-	if !isRunning(ended) {
+	if !q.isRunning() {
 		return nil
 	}
 
+	// Once the overdue query has ended, its connection is free again, or closed.
+	ctx, cancel := context.WithCancel(lookup)
+	defer cancel()
+	defer context.AfterFunc(q.ctx, cancel)()
+
+	// The other sentinels get a head start, since they may be a majority.
 	select {
-	case <-ended:
-	case <-time.After(headStart):
-	case <-lookup.Done():
+	case <-time.After(o.timeout / 4):
+		o.patience.AwaitReason(ctx, q.triedAt, o.timeout)
+	case <-ctx.Done():
+	}
+
+	if lookup.Err() != nil {
 		return diag.ErrClosed
 	}
 	return nil

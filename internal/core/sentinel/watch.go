@@ -177,7 +177,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time
 
 	// A voter that still dials the silent old master must not sit out its pause. An endpoint's voter waits for this lookup.
 	if moved && w.group.Endpoint == nil {
-		w.lookupPace.Demand.Hurry()
+		w.lookupPace.Patience.Hurry()
 	}
 
 	// An endpoint needs no subscription, since it announces no failovers. It needs no polling, since it has no
@@ -391,7 +391,7 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 // voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
-	pace := &hedge.Pace{Demand: w.lookupPace.Demand}
+	pace := &hedge.Pace{Patience: w.lookupPace.Patience}
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Pace: pace, Group: &w.wg})
 
 	// Read the current master only now, since it may have changed during the query.
@@ -428,7 +428,8 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	w.peers = keptPeers{ctx: w.ctx, wg: &w.wg}
-	w.lookupPace = hedge.Pace{Demand: c.Deployment.Demand, IsRoutine: true}
+	w.overdue = overdueQueries{patience: c.Patience, timeout: c.Timeout}
+	w.lookupPace = hedge.Pace{Patience: c.Patience}
 
 	c.Kind = node.Sentinel
 	// Lockers share a Group, but each closes its own connections to the sentinels.

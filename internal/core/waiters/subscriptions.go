@@ -158,7 +158,11 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	// dialled in a busy loop.
 	a := &s.at[i]
 	if a.conn == nil || time.Since(a.dialled) < redialPause {
-		a.retryAt = time.Now().Add(hedge.NewJitter().Shorten(redialPause))
+		pause := redialPause
+		if s.set.Voters[i].Config().Patience.IsCrowded() {
+			pause = hedge.CrowdPause // the dial may only have been late
+		}
+		a.retryAt = time.Now().Add(hedge.NewJitter().Shorten(pause))
 	}
 
 	if a.conn != nil {

@@ -1,0 +1,112 @@
+package hedge
+
+import (
+	"sync"
+	"time"
+)
+
+// This file tells whether a node's server has so many clients that their handshakes could overload it. The connection check
+// shows their number.
+
+// crowdSize is the number of connections from which a server is crowded. The n-th Locker to connect sees at least n, so fewer
+// than crowdSize Lockers take a server for quiet, however large the fleet is.
+const crowdSize = 200
+
+// crowdMemory is for how long a server stays crowded although it shows fewer clients. After a restart or a failover, the
+// crowd is on its way.
+const crowdMemory = 2 * time.Minute
+
+// The first Lockers of a fleet find its server quiet. So a new Locker counts again after firstRecount, and then whenever
+// its age has doubled, for as long as the number grows. After lastRecount the regular checks do.
+const (
+	firstRecount = 2 * time.Second
+	lastRecount  = time.Minute
+)
+
+// crowd is what the connection checks of a node have shown. The times are monotonic.
+type crowd struct {
+	mu        sync.Mutex
+	isCounted bool
+	clients   int // of the last count
+	isLarge   bool
+	largeAt   time.Duration // when a server last showed a crowd
+
+	firstAt    time.Duration // of the first count
+	recountAge time.Duration // the time after firstAt at which the next is due; 0 if none is
+	recounted  int           // clients, when the last recount was sent
+}
+
+// RecordClients records how many connections a server of the node has at the monotonic time now.
+func (p *Patience) RecordClients(clients int, now time.Duration) {
+	if p == nil {
+		return
+	}
+
+	c := &p.crowd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	// A server that hides its clients shows 0, and another count would show no more.
+	if !c.isCounted && clients > 0 {
+		c.firstAt = now
+		c.recountAge = NewJitter().Shorten(firstRecount)
+	}
+	c.isCounted = true
+	c.clients = clients
+
+	switch {
+	case clients >= crowdSize:
+		c.isLarge = true
+		c.largeAt = now
+		c.recountAge = 0
+	case now-c.largeAt >= crowdMemory:
+		c.isLarge = false
+	}
+}
+
+// TakeRecount reports whether a batch that is sent at the monotonic time now should carry a connection check. If so, the next
+// is due only later.
+func (p *Patience) TakeRecount(now time.Duration) bool {
+	if p == nil {
+		return false
+	}
+
+	c := &p.crowd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	age := now - c.firstAt
+	if c.recountAge == 0 || age < c.recountAge {
+		return false
+	}
+
+	hasGrown := c.clients > c.recounted
+	c.recounted = c.clients
+	c.recountAge = 2 * age
+	if !hasGrown || c.recountAge >= lastRecount {
+		c.recountAge = 0
+	}
+	return hasGrown
+}
+
+// IsCrowded reports whether the node's server is crowded.
+func (p *Patience) IsCrowded() bool {
+	if p == nil {
+		return false
+	}
+
+	p.crowd.mu.Lock()
+	defer p.crowd.mu.Unlock()
+	return p.crowd.isLarge
+}
+
+// isUncounted reports whether no connection check of the node has passed yet.
+func (p *Patience) isUncounted() bool {
+	if p == nil {
+		return false
+	}
+
+	p.crowd.mu.Lock()
+	defer p.crowd.mu.Unlock()
+	return !p.crowd.isCounted
+}

@@ -1,0 +1,70 @@
+package hedge
+
+import (
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file follows by when a Locker needs an answer. A lease counts only once its renewal is due.
+
+// renewalMemory is for how long a renewal counts. One that stays unanswered is recorded again, at least once a second. That of
+// Lease.Extend is not, and must outlast one whole pause.
+const renewalMemory = CrowdPause
+
+// deadline is the soonest end of the leases whose renewals were lately due.
+type deadline struct {
+	mu         sync.Mutex
+	end        time.Duration // monotonic
+	recordedAt time.Duration // monotonic
+	isSet      bool
+	grace      time.Duration
+	isExiting  bool
+}
+
+// RecordRenewal records that a renewal is due or unanswered at now, for a lease that ends at end. Both times are monotonic.
+func (d *Demand) RecordRenewal(end, now time.Duration) {
+	l := &d.deadline
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	// A lease that still waited would have been recorded again by now. Its place goes to the next before it is forgotten.
+	isOutdated := now-l.recordedAt >= renewalMemory/2
+	if !l.isSet || isOutdated || end <= l.end {
+		l.end = end
+		l.recordedAt = now
+		l.isSet = true
+	}
+}
+
+// SetGrace records that the holders stop their work so long before a lease ends, as "redlock run" does.
+func (d *Demand) SetGrace(grace time.Duration) {
+	d.deadline.mu.Lock()
+	defer d.deadline.mu.Unlock()
+	d.deadline.grace = grace
+}
+
+// RecordExit records that the Locker is about to close. What it owes the nodes must be sent now, or never.
+func (d *Demand) RecordExit() {
+	d.deadline.mu.Lock()
+	defer d.deadline.mu.Unlock()
+	d.deadline.isExiting = true
+}
+
+// leaseLeft returns the time until the Locker needs an answer, which may be negative. isDue is false if it needs none.
+func (d *Demand) leaseLeft() (left time.Duration, isDue bool) {
+	if d == nil {
+		return 0, false
+	}
+
+	now := clock.Quick(d.clock).Mono
+	l := &d.deadline
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.isExiting {
+		return 0, true
+	}
+	return l.end - l.grace - now, l.isSet && now-l.recordedAt < renewalMemory
+}

@@ -1,0 +1,102 @@
+package hedge
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+const nodeTimeout = 250 * time.Millisecond
+
+// silence is a silent connection to a crowded server, of a Locker that is in use and holds a lease.
+type silence struct {
+	backend.Conn
+	patience *Patience
+	isCutOff bool
+}
+
+func (s *silence) IsCutOff() bool { return s.isCutOff }
+
+func (s *silence) now() time.Duration { return clock.Quick(s.patience.demand.clock).Mono }
+
+func TestPatience_ASecondConnectionNeedsAReason(t *testing.T) {
+	const leaseLeft = 3 * time.Second
+	for name, c := range map[string]struct {
+		meanwhile   func(s *silence)
+		least, most time.Duration // from the request to the second connection
+	}{
+		"callers have waited": {func(*silence) {}, CrowdPause * 3 / 4, CrowdPause},
+		"it is cut off":       {func(s *silence) { s.isCutOff = true }, nodeTimeout, nodeTimeout},
+		"the Locker closes":   {func(s *silence) { s.patience.demand.RecordExit() }, nodeTimeout, nodeTimeout},
+		"a renewal is due": {
+			func(s *silence) { s.patience.demand.RecordRenewal(s.now()+leaseLeft, s.now()) },
+			leaseLeft / 3, leaseLeft/3 + reviewEvery,
+		},
+		"there is a new master": {func(s *silence) { time.AfterFunc(time.Second, s.patience.Hurry) }, time.Second, time.Second},
+		"a call is none": {
+			func(s *silence) { time.AfterFunc(time.Second, func() { s.patience.demand.RecordCall(s.now()) }) },
+			CrowdPause * 3 / 4, CrowdPause,
+		},
+		"nor is a restart, which sends the crowd away": {
+			func(s *silence) { s.patience.RecordClients(1, s.now()+crowdMemory-time.Second) },
+			CrowdPause * 3 / 4, CrowdPause,
+		},
+		"the crowd has left for good": {func(s *silence) { s.patience.RecordClients(1, s.now()+crowdMemory) }, nodeTimeout, nodeTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &silence{patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
+				s.patience.RecordClients(crowdSize, s.now())
+				w := NewWatchdog(nodeTimeout, nil, s.patience, new(sync.WaitGroup), Alarms{OnSilent: func(context.Context) {}})
+				defer w.Stop()
+
+				sent := time.Now()
+				w.RecordSend()
+				c.meanwhile(s)
+				<-w.Silent()
+				w.AwaitReason(t.Context(), s)
+
+				require.GreaterOrEqual(t, time.Since(sent), c.least)
+				require.LessOrEqual(t, time.Since(sent), c.most)
+			})
+		})
+	}
+}
+
+func TestPatience_OnlyTheFirstLostConnectionToAnUnknownServerIsReplacedQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pace := &Pace{Patience: NewPatience(NewDemand(clock.System(), nil))}
+		require.Equal(t, nodeTimeout, pace.newWait(0, nodeTimeout).left())
+
+		pace.recordMiss()
+		require.GreaterOrEqual(t, pace.newWait(1, nodeTimeout).left(), CrowdPause*3/4)
+	})
+}
+
+func TestPatience_AnAttemptOnACrowdedServerGetsTwiceTheTimeOfTheLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pace := &Pace{Patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
+		pace.Patience.RecordClients(crowdSize, 0)
+		pace.recordSuccess(CrowdPause)
+		require.Equal(t, 2*CrowdPause, pace.newWait(0, nodeTimeout).left())
+	})
+}
+
+func TestCrowd_RecountsEndWhenTheNumberStopsGrowing(t *testing.T) {
+	p := NewPatience(nil)
+	recounts := 0
+	for now := time.Duration(0); now < lastRecount; now += time.Second {
+		if isFirst := now == 0; isFirst || p.TakeRecount(now) {
+			p.RecordClients(10, now)
+			recounts++
+		}
+	}
+	require.Equal(t, 2, recounts, "the first count, and one that shows the same")
+}
