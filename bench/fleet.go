@@ -37,7 +37,7 @@ func newFleetPlan() fleetPlan {
 }
 
 // fleetSizes are the processes on each kind of deployment. While healthy, they and their servers fit two cores.
-var fleetSizes = map[kind]int{kindEndpoint: 800, kindSentinel: 400, kindCluster: 200}
+var fleetSizes = map[kind]int{kindEndpoint: 800, kindSentinel: 800, kindCluster: 400}
 
 // event is what happens to a master.
 type event struct {

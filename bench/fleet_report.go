@@ -7,12 +7,19 @@ import (
 	"time"
 )
 
-// The target: so many Lockers on an endpoint, with RSA keys of that size, are back to normal so many seconds after a stall.
-const (
-	targetLockers  = 800
-	targetKeyBits  = 2048
-	targetRecovery = 15.0
-)
+// targetKeyBits is the size of the RSA keys to which the targets apply.
+const targetKeyBits = 2048
+
+// recoveryTarget is within how many seconds locks and PING must be normal.
+type recoveryTarget struct{ locks, ping float64 }
+
+// recoveryTargets has the scenarios that have a target. It applies to a fleet of the size in fleetSizes.
+var recoveryTargets = map[string]recoveryTarget{
+	"endpoint/stall":   {15, 15},
+	"Sentinel/stall":   {5, 10},
+	"Cluster/stall":    {5, 10},
+	"Cluster/failover": {45, 45},
+}
 
 const unitCore = "% of a core"
 
@@ -79,12 +86,15 @@ func (p *plan) fleetReport(cells []*fleetCell, start time.Time) *networkReport {
 
 // target returns the target of a row, or nil. Another size has none, since a small fleet would reach it and prove nothing.
 func (c *fleetCell) target(m fleetMetric) *float64 {
-	isScenario := c.kind == kindEndpoint && c.event.name == stall.name
-	isSize := c.processes == targetLockers && c.keyBits == targetKeyBits
-	if m.isRecovery && isScenario && isSize {
-		return new(targetRecovery)
+	target, hasTarget := recoveryTargets[c.scenario()]
+	isSize := c.processes == fleetSizes[c.kind] && c.keyBits == targetKeyBits
+	switch {
+	case !m.isRecovery || !hasTarget || !isSize:
+		return nil
+	case m == fleetLocksBack:
+		return new(target.locks)
 	}
-	return nil
+	return new(target.ping)
 }
 
 func (p fleetPlan) transport() string {
