@@ -37,7 +37,9 @@ func (p *Pace) newWait(attempt int, timeout time.Duration) *wait {
 	first := min(max(timeout, minPause), maxPause)
 	further := min(max(2*timeout, minPause), maxPause)
 	w := p.Patience.newWait(time.Now())
-	w.usual = usual
+	if p.isOverloaded() {
+		w.usual = usual
+	}
 	w.least = further
 	if attempt == 0 {
 		w.least = first
@@ -67,6 +69,13 @@ func (p *Pace) recall() (usual time.Duration, misses int) {
 		p.misses = 0
 	}
 	return p.usual, p.misses
+}
+
+// isOverloaded reports whether the last attempt has only just succeeded, and was late. An older one may have met a stall.
+func (p *Pace) isOverloaded() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.usual > 0 && p.misses == 0 && time.Since(p.learntAt) < CrowdPause
 }
 
 // maxMisses is enough doublings to take minPause beyond every limit.

@@ -86,6 +86,9 @@ func TestPatience_AnAttemptOnACrowdedServerGetsTwiceTheTimeOfTheLast(t *testing.
 		pace.Patience.RecordClients(crowdSize, 0)
 		pace.recordSuccess(CrowdPause)
 		require.Equal(t, 2*CrowdPause, pace.newWait(0, nodeTimeout).left())
+
+		time.Sleep(CrowdPause)
+		require.LessOrEqual(t, pace.newWait(0, nodeTimeout).left(), CrowdPause, "a black hole may follow a stall")
 	})
 }
 
