@@ -66,7 +66,7 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal, a lease and a waiter cost a node, instead: a minute")
 	f.BoolVar(&o.cache, "cache", false, "locks on full caches, instead: three minutes; -run selects policies, or cost")
 	f.BoolVar(&o.fleet, "fleet", false, "hundreds of processes through a stall and a failover, instead: eight minutes; -run selects cells, as endpoint/stall/redlock")
-	f.IntVar(&o.lockers, "lockers", 0, "processes in each cell of the fleet; 0: 800 on the endpoint, 400 on Sentinel, 200 on the Cluster")
+	f.IntVar(&o.lockers, "lockers", 0, "processes in each cell of the fleet; 0: 800 on the endpoint and on Sentinel, 400 on the Cluster")
 	f.IntVar(&o.keyBits, "keybits", newFleetPlan().keyBits, "size of the RSA key of the fleet's servers; 256 selects ECDSA")
 	f.BoolVar(&o.tls, "tls", true, "the fleet's servers speak TLS")
 	err := f.Parse(args)
