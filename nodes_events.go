@@ -29,8 +29,8 @@ func (l *Locker) handleNodeEvent(v *node.Voter, e node.Event) {
 		// The server cannot vote without a seal, so its subscription is dropped like that of a server that is down.
 		l.subscriptions.Disconnect(c.Index)
 		l.log.Warn(vote+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", c.Name, "error", e.Err)
-	case e.Moved:
-		// The connection to the old server could stay open, and never deliver a wake-up.
+	case e.Moved, e.GaveUp:
+		// A connection to the old server, or one that a firewall has dropped, could stay open and never deliver a wake-up.
 		l.subscriptions.Disconnect(c.Index)
 
 	case e.Loss != "":
@@ -49,7 +49,8 @@ func (l *Locker) handleNodeEvent(v *node.Voter, e node.Event) {
 	case e.Accepts:
 		l.notifyNode(v, true, NodeEvent{Node: c.Name})
 	default: // the node is down
-		if !e.Refuses { // a server that refuses locks still wakes waiters
+		// A server that refuses locks still wakes waiters. So does a slow one, which a new subscription would make slower.
+		if !e.Refuses && !e.IsLate {
 			l.subscriptions.Disconnect(c.Index)
 		}
 		log.ReportNoVote(c.Name, e.Err)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -45,7 +48,7 @@ func TestCrowd_LatenessAloneOpensNoConnection(t *testing.T) {
 				var isDown atomic.Bool
 				l := newQuiet(t, d.nodes(), redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) { isDown.Store(true) }}))
 				defer l.Close()
-				holding(t, l)
+				defer runtime.KeepAlive(holding(t, l))
 				synctest.Wait()
 
 				before := d.accepted()
@@ -74,6 +77,62 @@ func TestCrowd_ALockerNoticesTheFleetThatStartsBehindIt(t *testing.T) {
 		d.each((*memnode.Node).Hang)
 		failBusily(t, l, time.Second)
 		require.Equal(t, before, d.accepted())
+	})
+}
+
+func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault blackout
+		dials int
+	}{
+		"stall":      {blackout{begin: (*memnode.Node).Hang, end: (*memnode.Node).Resume}, 0},
+		"black hole": {blackout{begin: openBlackHole, end: closeBlackHole}, 2}, // one for the calls, and one for the wake-ups
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := farDeployment{mems: locktest.InitialisedNodes(t, 1)}
+				d.each(showCrowd)
+				holder := locktest.OverMem(t, d.mems, locktest.NoLog)
+				defer runtime.KeepAlive(holding(t, holder, redlock.WithoutRenewal()))
+				waiter := locktest.OverMem(t, d.mems, locktest.NoLog)
+				locktest.StopListWatch(holder) // the probes are no retries
+				locktest.StopListWatch(waiter)
+				go waiter.Acquire(t.Context(), "job")
+				time.Sleep(2 * time.Second)
+
+				before := d.accepted()
+				c.fault.play(d, 1700*time.Millisecond)
+				time.Sleep(2 * hedge.CrowdPause)
+				require.Equal(t, c.dials, d.accepted()-before)
+			})
+		})
+	}
+}
+
+// lateListener is a server whose subscriptions are always late.
+type lateListener struct {
+	backend.Dialer
+	tries atomic.Int32
+}
+
+func (d *lateListener) Listen(context.Context, string, time.Duration) (backend.Subscription, error) {
+	d.tries.Add(1)
+	return nil, os.ErrDeadlineExceeded
+}
+
+func TestCrowd_AWaiterSeldomRepeatsALateSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wait = time.Minute
+		mems := locktest.InitialisedNodes(t, 1)
+		showCrowd(mems[0])
+		defer runtime.KeepAlive(holding(t, locktest.OverMem(t, mems, locktest.NoLog)))
+
+		server := &lateListener{Dialer: mems[0].Dialer()}
+		_, err := locktest.OverAddress(t, server, locktest.NoLog).Acquire(t.Context(), "job", redlock.WithWait(wait))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+
+		require.Greater(t, server.tries.Load(), int32(1))
+		require.LessOrEqual(t, server.tries.Load(), int32(1+wait/hedge.Jitter(1).Shorten(hedge.CrowdPause)))
 	})
 }
 
@@ -180,15 +239,19 @@ func TestCrowd_AShortLeaseSurvivesAFaultThatMovesToAnotherNode(t *testing.T) {
 
 // Nobody else would send these deletes, and each would block its lock for an hour.
 func TestCrowd_AnExitReplacesADroppedConnection(t *testing.T) {
-	for name, option := range map[string]redlock.LockOption{
-		"a crash marker": redlock.WithCrashPause(time.Hour),
-		"a long key":     redlock.WithTTL(time.Hour),
+	shutDown := func(l *redlock.Locker) error { return l.Shutdown(context.Background()) }
+	for name, c := range map[string]struct {
+		option redlock.LockOption
+		exit   func(*redlock.Locker) error
+	}{
+		"a crash marker": {redlock.WithCrashPause(time.Hour), (*redlock.Locker).Close},
+		"a long key":     {redlock.WithTTL(time.Hour), shutDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKind(t, func(t *testing.T, d farDeployment) {
 				d.each(showCrowd)
 				l := d.locker(t)
-				lease := holding(t, l, option)
+				lease := holding(t, l, c.option)
 				time.Sleep(time.Second)
 
 				// The request is lost too, not only its reply.
@@ -197,32 +260,40 @@ func TestCrowd_AnExitReplacesADroppedConnection(t *testing.T) {
 				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 				d.each(func(m *memnode.Node) { m.RefuseAll(nil) })
 
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				require.NoError(t, l.Shutdown(ctx))
-				_, err := d.locker(t).TryAcquire(t.Context(), "job", option)
+				began := time.Now()
+				require.NoError(t, c.exit(l))
+				require.LessOrEqual(t, time.Since(began), afterALateRequest)
+				_, err := d.locker(t).TryAcquire(t.Context(), "job", c.option)
 				require.NoError(t, err)
 			})
 		})
 	}
 }
 
-// crowdCell returns the cell of the budget with the given names, with a crowd on the master. more is added to the fault.
-func crowdCell(t *testing.T, kindName, loadName, faultName string, more func(*budgetStage)) spending {
+// crowdCell is a cell of the budget, with further clients on the master.
+type crowdCell struct {
+	budgetCell
+	clients int
+	more    func(*budgetStage) // is added to the fault; may be nil
+}
+
+func (c crowdCell) play(t *testing.T) spending {
 	t.Helper()
-	kind := budgetKinds[slices.IndexFunc(budgetKinds, func(k budgetKind) bool { return k.name == kindName })]
-	load := budgetLoads[slices.IndexFunc(budgetLoads, func(l budgetLoad) bool { return l.name == loadName })]
-	fault := budgetFaults[slices.IndexFunc(budgetFaults, func(f budgetFault) bool { return f.name == faultName })]
+	kind := budgetKinds[slices.IndexFunc(budgetKinds, func(k budgetKind) bool { return k.name == c.kind })]
+	load := budgetLoads[slices.IndexFunc(budgetLoads, func(l budgetLoad) bool { return l.name == c.load })]
+	fault := budgetFaults[slices.IndexFunc(budgetFaults, func(f budgetFault) bool { return f.name == c.fault })]
 
 	crowded := budgetKind{build: func(s *budgetStage) {
 		kind.build(s)
-		for range crowdOfClients {
+		for range c.clients {
 			s.master.Mem.NewSession()
 		}
 	}}
 	return playCell(t, crowded, load, budgetFault{strike: func(s *budgetStage) {
 		fault.strike(s)
-		more(s)
+		if c.more != nil {
+			c.more(s)
+		}
 	}})
 }
 
@@ -232,33 +303,39 @@ func crowdCell(t *testing.T, kindName, loadName, faultName string, more func(*bu
 func TestBudget_OfACrowdedServer(t *testing.T) {
 	testmain.Long(t)
 	locktest.PrepareNetworks()
-	nothingMore := func(*budgetStage) {}
 	const patientDials = 0.6 // one in CrowdPause less its jitter, and the probe of each 15 s
+	crowded := func(kind, load, fault string) crowdCell {
+		return crowdCell{budgetCell: budgetCell{kind, load, fault}, clients: crowdOfClients}
+	}
 
 	// On a quorum the other masters go on granting leases.
 	for _, kind := range anyOf(onPlain, onThree, onSentinel, onCluster) {
 		t.Run(kind+" is silent", func(t *testing.T) {
-			require.LessOrEqual(t, crowdCell(t, kind, busyLoad, silentMaster, nothingMore).server.dials, patientDials)
+			require.LessOrEqual(t, crowded(kind, busyLoad, silentMaster).play(t).server.dials, patientDials)
 		})
 	}
 
 	t.Run("a sentinel is silent, and the others have used up their head start", func(t *testing.T) {
-		spent := crowdCell(t, onSentinel, lightLoad, silentSentinel, func(s *budgetStage) {
+		c := crowded(onSentinel, lightLoad, silentSentinel)
+		c.more = func(s *budgetStage) {
 			s.sentinels[1].Delay(100 * time.Millisecond)
 			s.sentinels[2].Delay(100 * time.Millisecond)
-		})
-		require.LessOrEqual(t, spent.sentinel.dials, patientDials)
+		}
+		require.LessOrEqual(t, c.play(t).sentinel.dials, patientDials)
 	})
 
 	t.Run("the buckets of a late master pause between their checks", func(t *testing.T) {
 		const buckets, commandsOfACheck, ofTheLoad = 22, 2, 10
 		most := buckets*commandsOfACheck/hedge.Jitter(1).Shorten(hedge.CrowdPause).Seconds() + ofTheLoad
-		require.LessOrEqual(t, crowdCell(t, onCluster, lightLoad, lateMaster, nothingMore).server.commands, most)
+		require.LessOrEqual(t, crowded(onCluster, lightLoad, lateMaster).play(t).server.commands, most)
 	})
 
-	t.Run("after a Cluster's failover the dead master is seldom dialled, and the others seldom asked", func(t *testing.T) {
-		spent := crowdCell(t, onCluster, lightLoad, crashFailover, nothingMore)
-		require.LessOrEqual(t, spent.server.dials, patientDials)
-		require.LessOrEqual(t, spent.server.commands, 15.0)
+	t.Run("the inquiry after a failover makes few rounds", func(t *testing.T) {
+		require.LessOrEqual(t, crowded(onSentinel, restingLoad, crashFailover).play(t).server.commands, 5.0, "a quiet server gets 7")
+	})
+
+	t.Run("a Cluster's dead master is seldom dialled once it is replaced, even without a crowd", func(t *testing.T) {
+		c := crowdCell{budgetCell: budgetCell{onCluster, lightLoad, crashFailover}}
+		require.LessOrEqual(t, c.play(t).server.dials, 0.8)
 	})
 }

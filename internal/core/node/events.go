@@ -10,6 +10,8 @@ type Event struct {
 	SealRefused   bool // the server refused to store its seal; Err says why
 	SealIgnored   bool // the server has another client's seal, which test mode ignores
 	Moved         bool // another server is the master now
+	IsLate        bool // the node is down, but its connection goes on and may still answer; Err says why
+	GaveUp        bool // the connection of a node that is down has ended
 	asksOldMaster bool // the replaced master should be asked whether it has stepped down
 	Err           error
 

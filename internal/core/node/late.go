@@ -220,7 +220,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 	if !p.idleDials.isOn {
 		n.reports.up = false
 		n.standing.hasMissedVote = true
-		n.reports.add(Event{Err: p.failure})
+		n.reports.add(Event{Err: p.failure, IsLate: p.serves()})
 	}
 	return results
 }

@@ -383,6 +383,10 @@ func (p *Pipeline) endConnection() {
 	p.adopted = false
 	p.unfit = nil
 
+	if p.backoff > 0 {
+		p.n.reports.add(Event{GaveUp: true})
+	}
+
 	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
 		p.phase = phaseCold
