@@ -81,7 +81,7 @@ func (l *Locker) finishLongDeletes(ctx context.Context, reportBlocked func(names
 		return
 	}
 
-	l.nodes.Deployment.Demand.RecordExit()
+	l.nodes.BeginExit()
 	names := l.namesOfKeys(l.nodes.AwaitLongDeletes(ctx))
 	if len(names) > 0 {
 		reportBlocked(names)
@@ -144,7 +144,7 @@ func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		// Refuse new calls, and end the leases and the waits.
 		l.stop()
-		l.nodes.Deployment.Demand.RecordExit()
+		l.nodes.BeginExit()
 		l.lists.Finish()
 		close(l.nodes.Closed)
 		for _, e := range l.sched.Close() {
@@ -155,6 +155,7 @@ func (l *Locker) Close() error {
 		// Finish the writes that other clients depend on, while the nodes are still connected. The admissions come
 		// first, since those that fail add undos.
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
+		l.nodes.AwaitPutOffDeletes(l.outOfTime.Load)
 		l.nodes.AwaitUndos(l.outOfTime.Load)
 		l.nodes.AwaitSeals(context.Background())
 

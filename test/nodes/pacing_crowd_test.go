@@ -237,15 +237,17 @@ func TestCrowd_AShortLeaseSurvivesAFaultThatMovesToAnotherNode(t *testing.T) {
 	})
 }
 
-// Nobody else would send these deletes, and each would block its lock for an hour.
+// Nobody else would send these deletes.
 func TestCrowd_AnExitReplacesADroppedConnection(t *testing.T) {
 	shutDown := func(l *redlock.Locker) error { return l.Shutdown(context.Background()) }
 	for name, c := range map[string]struct {
 		option redlock.LockOption
 		exit   func(*redlock.Locker) error
 	}{
-		"a crash marker": {redlock.WithCrashPause(time.Hour), (*redlock.Locker).Close},
-		"a long key":     {redlock.WithTTL(time.Hour), shutDown},
+		"a crash marker":      {redlock.WithCrashPause(time.Hour), (*redlock.Locker).Close},
+		"a long key":          {redlock.WithTTL(time.Hour), shutDown},
+		"a long key at Close": {redlock.WithTTL(time.Hour), (*redlock.Locker).Close},
+		"an ordinary key":     {redlock.WithTTL(locktest.DefaultTTL), shutDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKind(t, func(t *testing.T, d farDeployment) {
@@ -260,6 +262,7 @@ func TestCrowd_AnExitReplacesADroppedConnection(t *testing.T) {
 				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 				d.each(func(m *memnode.Node) { m.RefuseAll(nil) })
 
+				time.Sleep(time.Second) // by now the node is down
 				began := time.Now()
 				require.NoError(t, c.exit(l))
 				require.LessOrEqual(t, time.Since(began), afterALateRequest)

@@ -182,7 +182,7 @@ func (l *link) readLoop() {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
 
-			l.watchdog.RecordReply(b.answered.Mono - b.sent.Mono)
+			l.watchdog.RecordReply(b.answered.Mono-b.sent.Mono, b.err)
 			close(b.done)
 		case <-l.closing:
 			l.readErr = net.ErrClosed

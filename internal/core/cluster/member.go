@@ -128,7 +128,7 @@ func (m *member) openAt(ctx context.Context, addr string) (*link, error) {
 	}
 
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
-	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, o.patience, &o.wg, alarms))
+	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, &m.pace, &o.wg, alarms))
 	l.serial = m.links.Add(1)
 
 	// A bucket will need the node ID, and must not wait a round trip for it. An address that no reply has shown is dialed

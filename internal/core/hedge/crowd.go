@@ -25,11 +25,10 @@ const (
 
 // crowd is what the connection checks of a node have shown. The times are monotonic.
 type crowd struct {
-	mu        sync.Mutex
-	isCounted bool
-	clients   int // of the last count
-	isLarge   bool
-	largeAt   time.Duration // when a server last showed a crowd
+	mu      sync.Mutex
+	clients int // of the last count
+	isLarge bool
+	largeAt time.Duration // when a server last showed a crowd
 
 	firstAt    time.Duration // of the first count
 	recountAge time.Duration // the time after firstAt at which the next is due; 0 if none is
@@ -47,11 +46,10 @@ func (p *Patience) RecordClients(clients int, now time.Duration) {
 	defer c.mu.Unlock()
 
 	// A server that hides its clients shows 0, and another count would show no more.
-	if !c.isCounted && clients > 0 {
+	if c.clients == 0 && clients > 0 {
 		c.firstAt = now
 		c.recountAge = NewJitter().Shorten(firstRecount)
 	}
-	c.isCounted = true
 	c.clients = clients
 
 	switch {
@@ -98,15 +96,4 @@ func (p *Patience) IsCrowded() bool {
 	p.crowd.mu.Lock()
 	defer p.crowd.mu.Unlock()
 	return p.crowd.isLarge
-}
-
-// isUncounted reports whether no connection check of the node has passed yet.
-func (p *Patience) isUncounted() bool {
-	if p == nil {
-		return false
-	}
-
-	p.crowd.mu.Lock()
-	defer p.crowd.mu.Unlock()
-	return !p.crowd.isCounted
 }

@@ -26,6 +26,7 @@ type Pace struct {
 	usual    time.Duration // how long the last success took, if it was late
 	misses   int           // how many attempts in a row were late or refused since then
 	learntAt time.Time     // when either was set
+	backlog  backlog       // from the attempts, and from the connections that they have opened
 }
 
 // newWait returns the wait from an attempt that begins now to the next. attempt counts from 0 in each Do.
@@ -36,26 +37,30 @@ func (p *Pace) newWait(attempt int, timeout time.Duration) *wait {
 	// The second attempt is due when the first is late. For a server that is known to be slow, that is later.
 	first := min(max(timeout, minPause), maxPause)
 	further := min(max(2*timeout, minPause), maxPause)
-	w := p.Patience.newWait(time.Now())
-	if p.isOverloaded() {
-		w.usual = usual
-	}
+	w := p.newWaitSince(time.Now())
 	w.least = further
 	if attempt == 0 {
 		w.least = first
 	}
 
 	switch {
-	case p.Patience.isUncounted() && (misses > 0 || usual > 0):
-		// The server may be crowded, as when a fleet starts at once. So only one lost connection is replaced quickly.
-		w.quiet = w.crowded()
 	case need == Holding && attempt == 0:
-		w.quiet = min(first+usual, need.longestPause())
+		w.quiet = first + min(usual, maxUsual)
 	case need == Holding: // needs no jitter, since each client's renewals have their own phase
 	case misses > 0 || usual > 0:
 		backoff := max(further<<max(misses-1, 0), 2*usual)
 		w.quiet = w.jitter.Shorten(min(backoff, need.longestPause()))
 	}
+	return w
+}
+
+// newWaitSince returns the wait of a request of the activity that was sent at began.
+func (p *Pace) newWaitSince(began time.Time) *wait {
+	w := p.Patience.newWait(began)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w.backlog = p.backlog.current()
 	return w
 }
 
@@ -69,13 +74,6 @@ func (p *Pace) recall() (usual time.Duration, misses int) {
 		p.misses = 0
 	}
 	return p.usual, p.misses
-}
-
-// isOverloaded reports whether the last attempt has only just succeeded, and was late. An older one may have met a stall.
-func (p *Pace) isOverloaded() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.usual > 0 && p.misses == 0 && time.Since(p.learntAt) < CrowdPause
 }
 
 // maxMisses is enough doublings to take minPause beyond every limit.
@@ -94,6 +92,18 @@ func (p *Pace) recordSuccess(lateFor time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.usual = lateFor
+	p.backlog.record(lateFor)
 	p.misses = 0
 	p.learntAt = time.Now()
+}
+
+// recordAnswer records that a connection of the activity has answered, trip after the request.
+func (p *Pace) recordAnswer(trip, timeout time.Duration) {
+	if trip <= timeout {
+		trip = 0
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backlog.record(trip)
 }

@@ -20,7 +20,7 @@ const (
 	// CrowdPause is for how long callers wait before they are a reason for a second connection. It is also the pause of other
 	// retries on a crowded server. Less its jitter, it is still about the interval of a healthy endpoint's probes.
 	CrowdPause = 2500 * time.Millisecond
-	// restingPause replaces it if no caller waits. Idle dials are as far apart.
+	// restingPause replaces it if no caller waits, and limits it on an overloaded server. Idle dials are as far apart.
 	restingPause = 8 * time.Second
 )
 
@@ -39,7 +39,7 @@ type Patience struct {
 func NewPatience(demand *Demand) *Patience { return &Patience{demand: demand} }
 
 // Hurry ends the waits for a second connection that the node is in. It is for a new master, which the late requests would
-// never reach.
+// never reach, and for an exit.
 func (p *Patience) Hurry() {
 	if p != nil {
 		p.hurried.raise()
@@ -60,7 +60,7 @@ type wait struct {
 	began    time.Time     // when the request was sent
 	quiet    time.Duration // how long the wait is on a server with few clients
 	least    time.Duration // how long it is if there is a reason for haste
-	usual    time.Duration // how long the last such request took, if that was late
+	backlog  time.Duration // of the server; 0 unless it is known to be overloaded
 	isCutOff func() bool   // of the request's connection; nil if nothing can show that
 
 	isShort bool // see shorten
@@ -100,11 +100,10 @@ func (w *wait) left() time.Duration {
 	return max(length, w.least) - time.Since(w.began)
 }
 
-// crowded returns how long the wait is on a crowded server. Its answers vary widely if it is overloaded, so a request gets at
-// least twice the time of the last.
+// crowded returns how long the wait is on a crowded server. Its backlog grows with the crowd, and so must the wait.
 func (w *wait) crowded() time.Duration {
-	longest := w.patience.Demand().Need().longestPause()
-	return max(w.jitter.Shorten(longest), 2*w.usual)
+	length := max(w.patience.Demand().Need().longestPause(), 2*w.backlog)
+	return w.jitter.Shorten(min(length, restingPause))
 }
 
 // review returns a channel that fires when the wait should be reviewed again, or nil if it is over.

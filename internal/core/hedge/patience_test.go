@@ -2,6 +2,7 @@ package hedge
 
 import (
 	"context"
+	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -54,7 +55,7 @@ func TestPatience_ASecondConnectionNeedsAReason(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &silence{patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
 				s.patience.RecordClients(crowdSize, s.now())
-				w := NewWatchdog(nodeTimeout, nil, s.patience, new(sync.WaitGroup), Alarms{OnSilent: func(context.Context) {}})
+				w := NewWatchdog(nodeTimeout, nil, &Pace{Patience: s.patience}, new(sync.WaitGroup), Alarms{OnSilent: func(context.Context) {}})
 				defer w.Stop()
 
 				sent := time.Now()
@@ -70,25 +71,24 @@ func TestPatience_ASecondConnectionNeedsAReason(t *testing.T) {
 	}
 }
 
-func TestPatience_OnlyTheFirstLostConnectionToAnUnknownServerIsReplacedQuickly(t *testing.T) {
+func TestPatience_GrowsWithTheBacklogOfACrowdedServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pace := &Pace{Patience: NewPatience(NewDemand(clock.System(), nil))}
-		require.Equal(t, nodeTimeout, pace.newWait(0, nodeTimeout).left())
-
-		pace.recordMiss()
-		require.GreaterOrEqual(t, pace.newWait(1, nodeTimeout).left(), CrowdPause*3/4)
-	})
-}
-
-func TestPatience_AnAttemptOnACrowdedServerGetsTwiceTheTimeOfTheLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+		const backlog = 3 * time.Second
 		pace := &Pace{Patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
 		pace.Patience.RecordClients(crowdSize, 0)
-		pace.recordSuccess(CrowdPause)
-		require.Equal(t, 2*CrowdPause, pace.newWait(0, nodeTimeout).left())
+		w := NewWatchdog(nodeTimeout, nil, pace, new(sync.WaitGroup), Alarms{OnSlow: func() {}})
+		defer w.Stop()
+		waitAfter := func(trip time.Duration, err error) time.Duration {
+			time.Sleep(trip)
+			w.RecordSend()
+			w.RecordReply(trip, err)
+			return pace.newWait(0, nodeTimeout).crowded()
+		}
 
-		time.Sleep(CrowdPause)
-		require.LessOrEqual(t, pace.newWait(0, nodeTimeout).left(), CrowdPause, "a black hole may follow a stall")
+		require.LessOrEqual(t, waitAfter(backlog, os.ErrDeadlineExceeded), CrowdPause, "a black hole has no backlog")
+		require.LessOrEqual(t, waitAfter(backlog, nil), CrowdPause, "nor has a stall")
+		require.GreaterOrEqual(t, waitAfter(backlog, nil), Jitter(1).Shorten(2*backlog))
+		require.LessOrEqual(t, waitAfter(nodeTimeout, nil), CrowdPause)
 	})
 }
 

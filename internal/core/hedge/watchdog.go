@@ -12,12 +12,12 @@ import (
 // node timeout. It is safe for concurrent use. Its timer is set at most once per timeout, so a batch costs only a clock
 // reading.
 type Watchdog struct {
-	timeout  time.Duration
-	group    *sync.WaitGroup
-	alarms   Alarms
-	shared   *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
-	patience *Patience
-	jitter   Jitter
+	timeout time.Duration
+	group   *sync.WaitGroup
+	alarms  Alarms
+	shared  *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
+	pace    *Pace     // of the dials to the same server
+	jitter  Jitter
 
 	mu        sync.Mutex
 	inFlight  int
@@ -52,8 +52,8 @@ const (
 // shared is nil except in a Redis Cluster, where the buckets (groups of lock names) on one master use one connection.
 // Each bucket has a Watchdog for its own batches, and shared is that of the whole connection. A bucket is not silent
 // while other buckets get answers, and only shared calls OnSlow.
-func NewWatchdog(timeout time.Duration, shared *Watchdog, patience *Patience, group *sync.WaitGroup, alarms Alarms) *Watchdog {
-	return &Watchdog{timeout: timeout, shared: shared, patience: patience, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
+func NewWatchdog(timeout time.Duration, shared *Watchdog, pace *Pace, group *sync.WaitGroup, alarms Alarms) *Watchdog {
+	return &Watchdog{timeout: timeout, shared: shared, pace: pace, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
 }
 
 // RecordSend records that a batch is about to be written.
@@ -68,8 +68,12 @@ func (w *Watchdog) RecordSend() {
 	}
 }
 
-// RecordReply records that the oldest batch was answered, or has failed, trip after it was sent.
-func (w *Watchdog) RecordReply(trip time.Duration) {
+// RecordReply records that the oldest batch was answered, or has failed with err, trip after it was sent.
+func (w *Watchdog) RecordReply(trip time.Duration, err error) {
+	if err == nil {
+		w.pace.recordAnswer(trip, w.timeout)
+	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -99,7 +103,7 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 // slowPause returns for how long all replies must be late before the next OnSlow. w.mu must be held.
 func (w *Watchdog) slowPause() time.Duration {
 	pause := w.jitter.Shorten(slowFor << w.slowTries)
-	if left, isDue := w.patience.Demand().leaseLeft(); isDue {
+	if left, isDue := w.pace.Patience.Demand().leaseLeft(); isDue {
 		return min(pause, max(left, slowFor))
 	}
 	return pause
@@ -161,10 +165,9 @@ func (w *Watchdog) AwaitReason(ctx context.Context, conn backend.Conn) {
 	}
 	w.mu.Unlock()
 
-	need := w.patience.Demand().Need()
+	need := w.pace.Patience.Demand().Need()
 	silentAfter := time.Since(sent)
-	wait := w.patience.newWait(sent)
-	wait.usual = usual
+	wait := w.pace.newWaitSince(sent)
 	wait.quiet = silentAfter + min(usual, need.longestPause())
 	if need == Holding {
 		wait.least = silentAfter + min(usual, maxUsual) // or a slow renewal would be cut off; see ExpectLate

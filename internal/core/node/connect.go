@@ -65,7 +65,7 @@ func (v *Voter) dial() {
 
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
-		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, v.state.Patience, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
+		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.dials, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.closing {
 			return nil // an aborted dial says nothing about the node
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -129,6 +130,20 @@ func (v *Voter) IsConnecting() bool {
 
 		// An adopted connection is open, but the check that came with it did not read the seal.
 		return p.adopted && !p.isStalled()
+	})
+}
+
+// HasPutOffDeletes reports whether a delete waits for a second connection to a crowded server, on a Cluster in any bucket.
+func (v *Voter) HasPutOffDeletes() bool {
+	if v.buckets != nil {
+		return slices.ContainsFunc(v.buckets.parts, (*Voter).HasPutOffDeletes)
+	}
+
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
+		p := &n.Pipeline
+		hasDelete := func(b *Batch) bool { return slices.ContainsFunc(b.out, (*Call).cleansUp) }
+		owes := len(p.owed.of) > 0 || slices.ContainsFunc(p.queue, (*Call).cleansUp) || slices.ContainsFunc(p.out, hasDelete)
+		return owes && p.isConnecting() && n.Patience.IsCrowded()
 	})
 }
 

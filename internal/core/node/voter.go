@@ -441,7 +441,7 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	}
 
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
-		v.watchdog.RecordReply(now.Mono - b.sentAt.Mono)
+		v.watchdog.RecordReply(now.Mono-b.sentAt.Mono, err)
 		p.delivering++ // until the answers are delivered, Patience must keep their callers waiting
 		return p.Replied(err, now)
 	})

@@ -63,6 +63,34 @@ func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 	return s.blockingKeys(atRisk, since)
 }
 
+// BeginExit ends the nodes' patience with late connections. What the Locker owes them must be sent now, or never.
+func (s *Set) BeginExit() {
+	s.Deployment.Demand.RecordExit()
+	for _, v := range s.Voters {
+		v.Config().Patience.Hurry()
+	}
+}
+
+// An exit waits for a second connection for putOffSteps node timeouts. minPutOffTime allows for the pause before it.
+const (
+	putOffSteps   = 4
+	minPutOffTime = time.Second
+)
+
+// AwaitPutOffDeletes waits briefly while deletes that a quorum needs wait for second connections to crowded servers. A quiet
+// server has had those connections long since. isHurried is as for AwaitUndos.
+func (s *Set) AwaitPutOffDeletes(isHurried func() bool) {
+	blocksQuorum := func() bool {
+		others := slices.DeleteFunc(slices.Clone(s.Voters), (*node.Voter).HasPutOffDeletes)
+		return len(others) < s.Majority
+	}
+
+	end := time.Now().Add(max(putOffSteps*s.Timeout, minPutOffTime))
+	for time.Now().Before(end) && !isHurried() && blocksQuorum() {
+		time.Sleep(time.Millisecond) // polls local state only
+	}
+}
+
 // undoSteps is the number of node timeouts for which an exit waits for undos. It allows for a new connection.
 const undoSteps = 12
 
