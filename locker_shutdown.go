@@ -135,7 +135,8 @@ func (e *ShutdownError) Unwrap() error { return e.Err }
 // Close stops the Locker without waiting for holders; use [Locker.Shutdown] to wait for them. Waiters get [ErrClosed].
 // The Context of every lease is cancelled ([LostClosed]), its renewal stops, and its keys are left to expire.
 //
-// Pending commands are still sent to the nodes that answer, and Close waits for them for at most a few node timeouts.
+// Pending commands are still sent to the nodes that answer, and Close waits for them for at most a few node timeouts,
+// or a second if a release still needs a new connection to a server with hundreds of clients.
 // If the Locker has tried to acquire a lock, Close also waits up to twelve node timeouts for a node that is still
 // connecting or needs a seal, so that a restarted node begins its quarantine. It waits as long, but at most the max TTL,
 // for a quorum to withdraw the run record or crash marker that a failed call has left, and logs those that may stay.

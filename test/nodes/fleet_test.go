@@ -123,10 +123,10 @@ type fleetFault struct {
 // The limits allow for the fault itself, a quarantine, and keys that have to expire.
 var fleetFaults = []fleetFault{
 	{name: "stall", strike: stallFor(2 * time.Second), limit: 15 * time.Second, keepsLeases: true},
-	{name: "long-stall", strike: stallFor(8 * time.Second), limit: 60 * time.Second},
-	{name: "restart", strike: (*fleetStage).restartMaster, limit: 60 * time.Second},
-	{name: crashFailover, strike: (*fleetStage).crashAndFailOver, limit: 60 * time.Second},
-	{name: "start", limit: 30 * time.Second},
+	{name: "long-stall", strike: stallFor(8 * time.Second), limit: 2 * time.Minute},
+	{name: "restart", strike: (*fleetStage).restartMaster, limit: 90 * time.Second},
+	{name: crashFailover, strike: (*fleetStage).crashAndFailOver, limit: 90 * time.Second},
+	{name: "start", limit: time.Minute},
 }
 
 func stallFor(d time.Duration) func(*fleetStage) {

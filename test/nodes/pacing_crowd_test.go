@@ -207,6 +207,27 @@ func TestCrowd_TheFirstLockAfterAnOutage(t *testing.T) {
 	}
 }
 
+// Connecting over a slow link takes most of the time that the lease has left.
+func TestCrowd_LeasesSurviveADropAfterSlowAnswers(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		d.each(showCrowd)
+		leases := make([]*redlock.Lease, phases)
+		inPhases(t, d, locktest.DefaultTTL, func(phase int, l *redlock.Locker) {
+			var err error
+			leases[phase], err = l.Acquire(t.Context(), fmt.Sprint("job", phase))
+			assert.NoError(t, err)
+		})()
+
+		d.slowDown(slowReply)
+		time.Sleep(locktest.DefaultTTL)
+		d.each((*memnode.Node).DropSilently)
+		time.Sleep(2 * locktest.DefaultTTL)
+		for _, lease := range leases {
+			require.NoError(t, lease.Err())
+		}
+	})
+}
+
 func TestCrowd_AnExtendOnADroppedConnectionSucceedsBeforeItsLeaseEnds(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		const left = 1500 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 //
 //   - The server has few clients, so that their handshakes cannot overload it.
 //   - The connection is cut off: the server's host does not acknowledge what was sent.
-//   - A renewal has used up a third of the time that its lease had left, or the Locker closes.
+//   - A renewal has used up a quarter of the time that its lease had left, or the Locker closes.
 //   - Callers have waited for seconds.
 
 // These limit a rate, and are no timeouts.
@@ -90,9 +90,10 @@ func (w *wait) left() time.Duration {
 		length = w.crowded()
 	}
 
-	// The wait shrinks with the time that is left, so the last attempt has time to connect, however long that takes.
+	// The wait shrinks with the time that is left, so the last attempt has time to connect, also over a slow link.
+	// A third of what is left now is a quarter of what was left at the start of the wait.
 	if leaseLeft, isDue := demand.leaseLeft(); isDue {
-		length = min(length, leaseLeft/2)
+		length = min(length, leaseLeft/3)
 	}
 	if w.isShort || (w.isCutOff != nil && w.isCutOff()) {
 		length = 0

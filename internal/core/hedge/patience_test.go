@@ -38,7 +38,7 @@ func TestPatience_ASecondConnectionNeedsAReason(t *testing.T) {
 		"the Locker closes":   {func(s *silence) { s.patience.demand.RecordExit() }, nodeTimeout, nodeTimeout},
 		"a renewal is due": {
 			func(s *silence) { s.patience.demand.RecordRenewal(s.now()+leaseLeft, s.now()) },
-			leaseLeft / 3, leaseLeft/3 + reviewEvery,
+			leaseLeft / 4, leaseLeft/4 + reviewEvery,
 		},
 		"there is a new master": {func(s *silence) { time.AfterFunc(time.Second, s.patience.Hurry) }, time.Second, time.Second},
 		"a call is none": {
