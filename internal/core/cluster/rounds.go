@@ -44,11 +44,7 @@ func (s *seenRounds) takeFruitless(q node.Question) bool {
 	}
 
 	// An older round would delay this bucket's proof. And if a replica is missing, the bucket must reread its seal.
-	maxAge := freshFailure
-	if newest.by.owners.patience.IsCrowded() {
-		maxAge = node.CrowdInquiryWait / 2
-	}
-	if time.Since(newest.ended) >= maxAge || newest.peers.MissesReplica() {
+	if time.Since(newest.ended) >= freshFailure || newest.peers.MissesReplica() {
 		return false
 	}
 

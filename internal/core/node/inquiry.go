@@ -25,8 +25,8 @@ const (
 	maxInquiryWait   = time.Second
 )
 
-// CrowdInquiryWait is the pause between all rounds if the server is crowded.
-const CrowdInquiryWait = 2 * maxInquiryWait
+// crowdInquiryWait is the pause between all rounds if the server is crowded.
+const crowdInquiryWait = 2 * maxInquiryWait
 
 // InquiryLinger is for how long the connections of an inquiry round are kept for the next. All clients inquire at once, and
 // a handshake costs a server far more than a query.
@@ -136,7 +136,7 @@ func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	// One proof serves all clients, and some client of a crowd is always asking.
 	pause := wait
 	if n.Patience.IsCrowded() {
-		pause = CrowdInquiryWait
+		pause = crowdInquiryWait
 	}
 	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(pause), found: found, of: q.seal, readAt: last.readAt}
 
