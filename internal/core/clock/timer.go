@@ -12,3 +12,11 @@ func AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	go f()
 	return func() bool { return false }
 }
+
+// After returns a channel that is closed after d. It replaces [time.After] in a loop that may be busy when d is over. The next
+// select would run that timer itself, which crashes the race detector as described at [AfterFunc].
+func After(d time.Duration) <-chan struct{} {
+	over := make(chan struct{})
+	AfterFunc(d, func() { close(over) })
+	return over
+}

@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -23,6 +24,32 @@ func TestAfterFuncRunsManyDueFunctionsAtOnce(t *testing.T) {
 		}
 		synctest.Wait()
 		require.EqualValues(t, goroutines*each, ran.Load())
+	})
+}
+
+// With time.After, this test crashes the race detector too.
+func TestAfterWakesManyGoroutinesThatWereBusy(t *testing.T) {
+	const goroutines, each = 8, 2000
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		var group sync.WaitGroup
+		for range goroutines {
+			group.Go(func() {
+				timers := make([]<-chan struct{}, each)
+				for i := range timers {
+					timers[i] = After(time.Second)
+				}
+
+				time.Sleep(2 * time.Second)
+				for _, over := range timers {
+					<-over
+				}
+				<-After(time.Second)
+			})
+		}
+
+		group.Wait()
+		require.Equal(t, 3*time.Second, time.Since(began))
 	})
 }
 

@@ -146,31 +146,31 @@ func (l *link) readLoop() {
 	defer l.watchdog.Stop()
 
 	// Nothing reads an idle connection, so without a watch the server's restart would show only at the next call.
-	idleCheck := time.NewTimer(watchEvery)
-	defer idleCheck.Stop()
+	var idleCheck <-chan struct{}
 	conn, canWatch := l.conn.(backend.WatchedConn)
-	if !canWatch {
-		idleCheck.Stop()
+	if canWatch {
+		idleCheck = clock.After(watchEvery)
 	}
 
 	var watched <-chan struct{}
 	usedSinceWatch := false // a reply, and not a hang-up, may have ended the watch
 	for l.readErr == nil {
 		select {
-		case <-idleCheck.C:
+		case <-idleCheck:
+			idleCheck = nil
 			l.whileIdle(func() {
 				watched = conn.Watch()
 				usedSinceWatch = false
 			})
 			if watched == nil {
-				idleCheck.Reset(watchEvery)
+				idleCheck = clock.After(watchEvery)
 			}
 		case <-watched:
 			watched = nil
 			if !usedSinceWatch {
 				l.whileIdle(l.closeAfterHangUp)
 			}
-			idleCheck.Reset(watchEvery)
+			idleCheck = clock.After(watchEvery)
 		case b := <-l.inFlight:
 			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)

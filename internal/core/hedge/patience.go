@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file has the one rule by which a late request gets a second connection beside it. If the network has swallowed the
@@ -107,13 +109,13 @@ func (w *wait) crowded() time.Duration {
 	return w.jitter.Shorten(min(length, restingPause))
 }
 
-// review returns a channel that fires when the wait should be reviewed again, or nil if it is over.
-func (w *wait) review() <-chan time.Time {
+// review returns a channel that is closed when the wait should be reviewed again, or nil if it is over.
+func (w *wait) review() <-chan struct{} {
 	left := w.left()
 	if left <= 0 {
 		return nil
 	}
-	return time.After(min(left, reviewEvery))
+	return clock.After(min(left, reviewEvery))
 }
 
 // shorten cuts the wait to its least length, after hurried or woken.
@@ -126,11 +128,12 @@ func (w *wait) shorten() {
 // await returns when the wait is over or ctx ends. If it lasts for another timeout, it counts as a late request of ctx, as
 // the second connection would have been by then.
 func (w *wait) await(ctx context.Context, timeout time.Duration) {
-	late := time.After(timeout)
+	late := clock.After(timeout)
 	for review := w.review(); review != nil; review = w.review() {
 		select {
 		case <-review:
 		case <-late:
+			late = nil
 			ReportLate(ctx, os.ErrDeadlineExceeded)
 		case <-w.hurried:
 			w.shorten()

@@ -92,6 +92,23 @@ func TestPatience_GrowsWithTheBacklogOfACrowdedServer(t *testing.T) {
 	})
 }
 
+func TestPatience_ALongWaitIsReportedLateOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPatience(NewDemand(clock.System(), func() bool { return true }))
+		p.RecordClients(crowdSize, 0)
+
+		began := time.Now()
+		var reports []time.Duration
+		ctx := WithOvertime(t.Context(), func(error) {
+			reports = append(reports, time.Since(began))
+			require.Equal(t, []time.Duration{nodeTimeout}, reports)
+		})
+
+		p.AwaitReason(ctx, began, nodeTimeout)
+		require.Len(t, reports, 1)
+	})
+}
+
 func TestCrowd_RecountsEndWhenTheNumberStopsGrowing(t *testing.T) {
 	p := NewPatience(nil)
 	recounts := 0
