@@ -309,21 +309,19 @@ func TestFence_RisesPastAnOverlappingBlock(t *testing.T) {
 func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 	inWorld(t, setup{ttl: time.Minute, opts: []redlock.Option{redlock.WithNodeTimeout(time.Minute), redlock.WithFencing()}}, func(t *testing.T, w *world) {
 		a, b := w.connected(), w.locker()
-		warm := func(l *redlock.Locker) { _ = l.Do(t.Context(), "warm", nothing) }
-		warm(a)
-		warm(b)
+		w.warm(a)
+		w.warm(b)
 		locktest.GrantedFence(t, a)
-		synctest.Wait()
+		time.Sleep(time.Second)
 
-		// Node 2 misses the second grant, and node 0 loses it by a restore.
+		// Node 2 misses the second grant, and node 0 loses it by a restore. Its quarantine begins with the next call.
 		copied := w.mems[0].Snapshot()
 		w.mems[2].Refuse(backend.Acquire, errOOM)
 		second := locktest.GrantedFence(t, b)
-		synctest.Wait()
+		time.Sleep(time.Second)
 		w.mems[0].Restore(copied)
 		w.mems[2].Refuse(backend.Acquire, nil)
-		warm(b)
-		synctest.Wait()
+		w.warm(b)
 
 		// Node 1 alone remembers that grant, and dies. The others answer only after the quarantine of node 0.
 		q := seal.Quarantine(time.Minute)
