@@ -85,7 +85,7 @@ func (ld *leaseDriver) Expire(now clock.Moment) bool {
 	case s.Phase != protocol.Held:
 	case s.Validity.Left(now.Instant) <= s.Margin(): // the margin allows for a timer that fires late
 		fx = ld.end(ld.expiryReason())
-	case ld.maxHold > 0 && now.Since(s.HeldSince) >= ld.maxHold:
+	case ld.maxHold > 0 && now.LongestSince(s.HeldSince) >= ld.maxHold:
 		fx = ld.end(LostMaxHold)
 	}
 	ld.mu.Unlock()

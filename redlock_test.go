@@ -108,7 +108,7 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 			default:
 				require.NoError(t, err)
 			}
-			n.Votes = 3
+			n.ClusterVotes = 3
 			if c.mode == "cluster" {
 				require.NoError(t, n.HelloError(reply), "as a vote of a Cluster")
 			} else {

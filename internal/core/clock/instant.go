@@ -13,15 +13,15 @@ type Source interface {
 // monotonic clock stops during a suspend, CLOCK_BOOTTIME stops in a VM snapshot, and the wall clock can be stepped.
 type Instant struct{ Mono, Boot, Wall time.Duration }
 
-// Since returns the time from a to now by the clock that advanced most. Use it for periods that must not end too late.
+// LongestSince returns the time from a to now by the clock that advanced most. Use it for periods that must not end too late.
 // A wall clock that was stepped backwards does not affect it.
-func (now Instant) Since(a Instant) time.Duration {
+func (now Instant) LongestSince(a Instant) time.Duration {
 	return max(now.Mono-a.Mono, now.Boot-a.Boot, now.Wall-a.Wall)
 }
 
-// Waited returns the time from a to now by the clock that advanced least. Use it for periods that must not end too
+// ShortestSince returns the time from a to now by the clock that advanced least. Use it for periods that must not end too
 // early.
-func (now Instant) Waited(a Instant) time.Duration {
+func (now Instant) ShortestSince(a Instant) time.Duration {
 	return min(now.Mono-a.Mono, now.Boot-a.Boot, now.Wall-a.Wall)
 }
 
@@ -54,7 +54,7 @@ func Read(c Source) Moment {
 }
 
 // Quick is like Read, but for a Machine it skips the boot clock and sets Boot to Mono. That is enough for
-// [Instant.Waited], which uses the clock that advanced least, and that is never the boot clock. [Instant.Since] between
+// [Instant.ShortestSince], which uses the clock that advanced least, and that is never the boot clock. [Instant.LongestSince] between
 // two such readings can detect a suspend only by the wall clock. The Boot of Quick cannot be compared with that of
 // Read.
 func Quick(c Source) Moment {

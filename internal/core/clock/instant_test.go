@@ -28,8 +28,8 @@ func TestInstantElapsed(t *testing.T) {
 		{"the wall clock stepped forward", on(0, 0, 0), on(s, s, h+s), h + s, s},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			require.Equal(t, c.since, c.now.Since(c.then))
-			require.Equal(t, c.waited, c.now.Waited(c.then))
+			require.Equal(t, c.since, c.now.LongestSince(c.then))
+			require.Equal(t, c.waited, c.now.ShortestSince(c.then))
 		})
 	}
 }
@@ -81,12 +81,12 @@ func TestSystemClock(t *testing.T) {
 		synctest.Wait()
 		require.True(t, fired)
 		b := Read(c)
-		require.Equal(t, time.Hour, b.Since(a.Instant))
+		require.Equal(t, time.Hour, b.LongestSince(a.Instant))
 		require.Equal(t, time.Hour, b.At.Sub(a.At))
 		require.Equal(t, time.Hour, b.Wall-a.Wall)
 		require.Equal(t, time.Hour, b.Boot-a.Boot, "no real time, which on a busy machine runs ahead")
 		require.Equal(t, b.At, c.Now())
-		require.Equal(t, time.Hour, Quick(c).Waited(qa.Instant), "lanes do without the boot clock, which is never the smallest")
+		require.Equal(t, time.Hour, Quick(c).ShortestSince(qa.Instant), "lanes do without the boot clock, which is never the smallest")
 	})
 }
 

@@ -91,7 +91,7 @@ func (d *bucketDialer) suspect(queued node.Queued) BucketOwner {
 	lastAsked := d.lastAsked.Load()
 	if queued == node.NoCalls && view != nil && lastAsked != nil {
 		isNewer := view.asked.Mono > lastAsked.Mono
-		if isNewer && clock.Quick(d.owners.clock).Since(view.asked.Instant) < freshFailure {
+		if isNewer && clock.Quick(d.owners.clock).LongestSince(view.asked.Instant) < freshFailure {
 			return BucketOwner{}
 		}
 	}
@@ -130,9 +130,9 @@ func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
 	return d.owners.confirm(ctx, d.bucket)
 }
 
-// Retired queries an old owner of the bucket directly, and reports whether it has given up the bucket. The voter asks
+// HasSteppedDown queries an old owner of the bucket directly, and reports whether it has given up the bucket. The voter asks
 // after a change of owner: during the quarantine, a renewal counts only if no old owner can still grant the lock.
-func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
+func (d *bucketDialer) HasSteppedDown(_ context.Context, old node.OldMaster, _ time.Duration) bool {
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)
 

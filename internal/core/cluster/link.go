@@ -215,7 +215,7 @@ const redialAfter = 500 * time.Millisecond
 
 // mayRedial reports whether the link is old enough to be replaced, and no batch waits on it.
 func (l *link) mayRedial() bool {
-	return clock.Quick(l.clock).Since(l.hello.sent) >= l.jitter.Shorten(redialAfter) && len(l.inFlight) == 0
+	return clock.Quick(l.clock).LongestSince(l.hello.sent) >= l.jitter.Shorten(redialAfter) && len(l.inFlight) == 0
 }
 
 // recordReplies records what the replies in b show about the server: which member it is, and whether it refuses a slot

@@ -70,14 +70,14 @@ func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 // indexes, starting at c.SealIndex.
 func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
 	c.Kind = node.Bucket
-	c.Votes = vote.Cluster.Votes
+	c.ClusterVotes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
 	o.takesProxies = !c.Deployment.HasQuarantine()
 	o.patience = cmp.Or(o.patience, c.Patience)
 	o.lookupPace = hedge.Pace{Patience: o.patience}
 	c.Patience = o.patience
 
-	from, to := bucketsOf(vote.Index, c.Votes)
+	from, to := bucketsOf(vote.Index, c.ClusterVotes)
 	for k := from; k < to; k++ {
 		part := c
 		part.Name = bucketName(c.Name, k)
@@ -86,7 +86,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	}
 
 	parts = o.buckets[from:to]
-	at := func(key string) int { return BucketFor(key, vote.Index, c.Votes) - from }
+	at := func(key string) int { return BucketFor(key, vote.Index, c.ClusterVotes) - from }
 	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
 }
 
@@ -140,7 +140,7 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 // A bucket that redials passes the owner that it dialed last as suspect, since that one may have been replaced.
 func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	// The margin leaves the bucket time for its next confirmation before this one expires.
-	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
+	if s := o.published.Load(); s != nil && clock.Quick(o.clock).LongestSince(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
 		owner = s.Owners[k]
 		if owner != suspect && owner.ID != "" {
 			return owner, s.asked, nil
@@ -161,7 +161,7 @@ func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (own
 
 // hasRecentView reports whether the last lookup succeeded and began less than age ago. It needs a turn of o.lookups.
 func (o *Owners) hasRecentView(age time.Duration) bool {
-	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).Since(o.viewAsked.Instant) < age
+	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).LongestSince(o.viewAsked.Instant) < age
 }
 
 // confirm reports to the voter of bucket k whether its master is still the owner, after a new lookup if one is due.

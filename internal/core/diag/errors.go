@@ -134,8 +134,8 @@ func IsTimeout(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &t) && t.Timeout()
 }
 
-// Timeout adds ErrSilent, with its advice, to a timeout that has no advice yet. It returns other errors unchanged.
-func Timeout(err error) error {
+// ExplainTimeout adds ErrSilent, with its advice, to a timeout that has no advice yet. It returns other errors unchanged.
+func ExplainTimeout(err error) error {
 	if err == nil || !IsTimeout(err) || errors.Is(err, ErrSilent) {
 		return err
 	}

@@ -43,7 +43,7 @@ func TestATimeoutKeepsItsAdvice(t *testing.T) {
 		LookUp{Text: "no master", Do: "first; second", Late: true},
 		ExplainAnnounced("master", "as announced", "first; second", &Hinted{dial, "correct the address"}),
 	} {
-		err = Timeout(fmt.Errorf("its master: %w", err))
+		err = ExplainTimeout(fmt.Errorf("its master: %w", err))
 		require.ErrorIs(t, err, ErrSilent)
 		require.NotContains(t, err.Error(), ErrSilent.Error())
 		what, do := Advice(err, "")

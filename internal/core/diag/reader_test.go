@@ -114,7 +114,7 @@ func TestMisdirectedRejectsBadInput(t *testing.T) {
 }
 
 func TestTimeout_NamesTheFlagEvenIfCreatedBeforeAdviseCommand(t *testing.T) {
-	early := Timeout(os.ErrDeadlineExceeded)
+	early := ExplainTimeout(os.ErrDeadlineExceeded)
 	AdviseCommand()
 	t.Cleanup(func() { inCommand.Store(false) })
 

@@ -133,7 +133,7 @@ func (n *State) returnedFor(now clock.Instant) time.Duration {
 	if !n.address.hasReturned() {
 		return 0
 	}
-	return n.Quarantine() - now.Waited(n.address.returnedAt)
+	return n.Quarantine() - now.ShortestSince(n.address.returnedAt)
 }
 
 // endReturn records that the current server has served its quarantine.
@@ -211,11 +211,11 @@ func (p *Pipeline) probePatience() time.Duration {
 // A lease counts from before its request, so the time of the reply does not matter.
 func (p *Pipeline) lacksProbe(now clock.Moment) bool {
 	n := p.n
-	if now.Since(n.confirmedAt) <= ConfirmationTTL { //mutant:RestedUnprobed true
+	if now.LongestSince(n.confirmedAt) <= ConfirmationTTL { //mutant:RestedUnprobed true
 		return false
 	}
 
-	running := now.Since(n.address.probedAt) // beyond ProbeLimit only if this process was paused
+	running := now.LongestSince(n.address.probedAt) // beyond ProbeLimit only if this process was paused
 	isOverdue := p.confirming && running >= p.probePatience() && running <= ProbeLimit
 	return !isOverdue
 }
@@ -241,7 +241,7 @@ func (p *Pipeline) endProbe(err error, now clock.Moment) {
 	// A failed probe counts from its end, or a busy client would wait anew for each probe that hangs. But if this
 	// process was paused, the failure may be old, and another probe is due.
 	at := p.n.address.probedAt
-	if wasPaused := now.Since(at) > ProbeLimit+maxProbeWait; err != nil && !wasPaused {
+	if wasPaused := now.LongestSince(at) > ProbeLimit+maxProbeWait; err != nil && !wasPaused {
 		at = now.Instant
 	}
 	p.n.recordDial(at)

@@ -122,9 +122,9 @@ type upkeep struct {
 func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 	n := p.n
 	// Only a reply in time ends a stall, and the callers' calls that could bring one are held back until then.
-	testsPace := p.slow && p.paceTestAt == 0 && !p.closing
+	testsPace := p.slow && p.paceTestAt == 0 && !p.isVoterClosing
 	hasCallers := len(p.queue) > 0
-	purge := !p.closing && n.isPurgeDue(now, hasCallers)
+	purge := !p.isVoterClosing && n.isPurgeDue(now, hasCallers)
 	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge || p.released.checks}
 }
 
@@ -145,7 +145,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	n := p.n
 
 	// Inquiries and lookups do not use the connection, so they need no room on it.
-	if n.isInquiryDue(now) && !p.closing {
+	if n.isInquiryDue(now) && !p.isVoterClosing {
 		return n.beginInquiry()
 	}
 	if p.isAgeLookupDue() {
@@ -175,7 +175,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.confirmAt = now.Mono + n.confirmEvery()
 		n.address.probedAt = now.Instant // a Plain node's confirmation is a probe
 		return Step{Want: WantConfirm}
-	case p.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
+	case p.mustAwaitConfirmation(now) && !p.isVoterClosing: // during Close, releases are sent anyway, and no vote counts
 		p.limitProbeWait(now)
 		return Step{}
 	}
@@ -199,7 +199,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
 
 	recounts := n.Patience.TakeRecount(now.Mono)
-	if recounts || p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > helloEvery {
+	if recounts || p.helloAt == (clock.Instant{}) || now.LongestSince(p.helloAt) > helloEvery {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {

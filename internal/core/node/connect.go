@@ -66,7 +66,7 @@ func (v *Voter) dial() {
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
 		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.dials, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
-		if p.closing {
+		if p.isVoterClosing {
 			return nil // an aborted dial says nothing about the node
 		}
 		return p.Dialled(err, d.greeting, now)

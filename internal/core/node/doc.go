@@ -36,14 +36,7 @@
 //   - A delete is owed until the server has answered it. A kill closes one of our broken connections on the server.
 //   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.
 //   - Leases are renewed, and seals are rewritten.
-//   - A retired node has left the list of nodes. A retired master is an old master that has stepped down.
-//
-// Some names say less than they mean:
-//
-//   - Config.Votes is above 0 exactly on a Cluster, and Pipeline.backoff exactly while the node is down for callers.
-//   - Pipeline.hangUp says that we are about to close the connection, and Pipeline.closing that the Voter is closing.
-//   - Instant.Since takes whichever of our clocks has advanced most, and Instant.Waited the one that has advanced least.
-//   - Seal.Corrects is also true of the same seal, and diag.Timeout only adds advice to an error that is a timeout.
+//   - A retired node has left the list of nodes.
 //
 // Promises (P8) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" is a fault
 // that a test build switches on, to show that a test notices it.

@@ -81,7 +81,7 @@ func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility
 // all votes. read reports whether the check got as far as reading the seal.
 func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, read bool) {
 	//mutant:NoSeal return eligibility{ok: true}, false
-	//mutant:BucketSeal if n.Votes > 0 { return eligibility{ok: true}, false }
+	//mutant:BucketSeal if n.ClusterVotes > 0 { return eligibility{ok: true}, false }
 	switch {
 	case r.Code == backend.None:
 		return eligibility{vote: vote.Failed, err: errNoCheck}, false
@@ -145,7 +145,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if n.sealing.out {
 		n.bindReason(r.Seal)
 	}
-	if r.Seal != "" && !got.Corrects(n.reason.seal) {
+	if r.Seal != "" && !got.EqualsOrCorrects(n.reason.seal) {
 		n.Deployment.wasInUse.Store(true)
 	}
 
@@ -226,7 +226,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	}
 
 	// A corrected timestamp makes no new seal, so the time for which we have seen this one still counts.
-	if r.Replid == n.seal.replid && r.Seal != n.seal.text && got.Corrects(n.seal.text) {
+	if r.Replid == n.seal.replid && r.Seal != n.seal.text && got.EqualsOrCorrects(n.seal.text) {
 		n.seal.text = r.Seal
 	}
 	if r.Seal != n.seal.text || r.Replid != n.seal.replid {

@@ -63,7 +63,7 @@ type expiryTimer struct {
 // setExpiryTimer makes the timer follow the pipeline's nextExpiry, until the Voter is closed. v.mu must be held.
 func (v *Voter) setExpiryTimer() {
 	at := v.state.Pipeline.nextExpiry
-	if v.state.Pipeline.closing {
+	if v.state.Pipeline.isVoterClosing {
 		at = 0
 	}
 	if at == v.expiry.at {

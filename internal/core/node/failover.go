@@ -54,7 +54,7 @@ func (n *State) whyUnconfirmed() error {
 func (n *State) isUnconfirmed(now clock.Moment) bool {
 	//mutant:OldMaster if n.Kind == Bucket { return false }
 	//mutant:Unheard if n.IsGroup() { return false }
-	return n.Kind != Plain && now.Since(n.confirmedAt) > ConfirmationTTL
+	return n.Kind != Plain && now.LongestSince(n.confirmedAt) > ConfirmationTTL
 }
 
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
@@ -85,12 +85,12 @@ func (n *State) confirmEvery() time.Duration {
 func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	n := p.n
 	isFixed := n.Kind == Plain && !n.isProbed()
-	if isFixed || p.confirming || p.closing {
+	if isFixed || p.confirming || p.isVoterClosing {
 		return false
 	}
 
 	// A failed lookup of the master leaves confirmedAt as it is, so confirmAt spaces out the retries.
-	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
+	intervalOver := now.LongestSince(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
 	return intervalOver || p.mustAwaitConfirmation(now)
 }
 
@@ -166,7 +166,7 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	}
 
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
-	wasFollowed := !moved && now.Since(n.confirmedAt) <= ConfirmationTTL
+	wasFollowed := !moved && now.LongestSince(n.confirmedAt) <= ConfirmationTTL
 	n.term.learn(m, now.Instant, wasFollowed)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
 }

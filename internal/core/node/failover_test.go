@@ -96,7 +96,7 @@ func TestAReleaseAfterIdlenessIsSentBeforeTheClose(t *testing.T) {
 	r.reply()
 	r.now += ConfirmationTTL
 	r.submit(release(c))
-	r.p.closing = true
+	r.p.isVoterClosing = true
 	r.sends(backend.Release)
 }
 

@@ -37,14 +37,14 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return n.Keys().Explain(r.Err)
 	}
 
-	// The server must be of the kind that was listed. Votes is above 0 only for a bucket.
+	// The server must be of the kind that was listed.
 	f := r.Facts
-	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
+	if n.ClusterVotes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
 		if err := n.noClusterError(r); err != nil {
 			return err
 		}
 	}
-	if n.Votes == 0 && f.Mode == "cluster" {
+	if n.ClusterVotes == 0 && f.Mode == "cluster" {
 		return diag.WrongTopology.Wrong("node "+n.Name, "", diag.ClusterMember())
 	}
 
@@ -111,10 +111,10 @@ func (n *State) helloCall() backend.Call {
 // readGreeting processes the connection check of a new connection. Nothing else is sent until it has passed.
 func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result {
 	r := &b.Replies[0]
-	if err != nil && p.closing {
+	if err != nil && p.isVoterClosing {
 		return p.reject(diag.ErrClosed, now, nil) // aborted by Close
 	}
-	if p.hangUp {
+	if p.isEndingConn {
 		return nil // a second connection has replaced this one
 	}
 
@@ -133,7 +133,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	p.markOpen(r.Facts, now)
 	p.n.recordDial(p.dialBegan)
 	p.learnProcess(r)
-	p.n.learnHello(r, p.hangUp, b.sentAt, now)
+	p.n.learnHello(r, p.isEndingConn, b.sentAt, now)
 	p.learnServer(r)
 	return nil
 }
@@ -151,7 +151,7 @@ func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Mom
 	err := p.n.HelloError(r)
 	if err == nil {
 		p.learnProcess(r)
-		p.n.learnHello(r, p.hangUp, sent, now)
+		p.n.learnHello(r, p.isEndingConn, sent, now)
 		p.learnServer(r)
 	}
 	return err

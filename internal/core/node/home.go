@@ -140,7 +140,7 @@ func (s *Search) LeaveIfReplaced(m Miss) (hasLeft bool) {
 	if h.doubtedAt == nil {
 		h.doubtedAt = &m.Began
 	}
-	if max(0, m.Began.Waited(*h.doubtedAt)) < s.patience(m) { //mutant:LeavesAtOnce false
+	if max(0, m.Began.ShortestSince(*h.doubtedAt)) < s.patience(m) { //mutant:LeavesAtOnce false
 		return false
 	}
 

@@ -186,7 +186,7 @@ type replication struct {
 // learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if a
 // Sentinel group's master lacks min-replicas-to-write.
 func (n *State) learnReplicas(f *backend.Facts) {
-	n.replication.wasReplica = f.Promoted && n.Votes == 0
+	n.replication.wasReplica = f.Promoted && n.ClusterVotes == 0
 
 	n.replication.scriptsBypass = f.RequiresReplicas() && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
 

@@ -60,7 +60,7 @@ func (p *Pipeline) HandleHangUp(now clock.Moment) {
 		return
 	}
 
-	p.hangUp = true
+	p.isEndingConn = true
 	if len(p.queue)+len(p.out) > 0 {
 		return // a call has come meanwhile, so the pipeline reconnects at once
 	}
@@ -111,7 +111,7 @@ func (p *Pipeline) judgeIdleDial() {
 	isSameProcess := p.idleDials.followsHangUp && p.conn.RunID == p.idleDials.runID
 	if isSameProcess && !p.n.newSeal.needed {
 		p.idleDials.stopped = true
-		p.hangUp = true
+		p.isEndingConn = true
 		return
 	}
 

@@ -31,7 +31,7 @@ import (
 // lock. The pipeline sends checks instead, to find out when replies come in time again.
 
 // errLate is the error of a call on a silent connection.
-var errLate = diag.Timeout(os.ErrDeadlineExceeded)
+var errLate = diag.ExplainTimeout(os.ErrDeadlineExceeded)
 
 // MarkSilent records that the oldest batch in flight has had no reply for the node timeout, and returns the calls that
 // fail for it.
@@ -45,7 +45,7 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	}
 
 	// A node that is down already keeps the error that took it down.
-	if p.backoff == 0 {
+	if !p.isDownForCallers() {
 		p.failure = errLate
 	}
 
@@ -98,7 +98,7 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		p.paceTestAt = now.Mono + d.Jitter.Shorten(hedge.CrowdPause)
 	}
 
-	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
+	hasCallersToFail := !p.isDownForCallers() || len(p.queue) > 0
 	if b.followsLate && p.serves() && hasCallersToFail {
 		return p.MarkStalled(errLate, now)
 	}
@@ -116,12 +116,12 @@ func (p *Pipeline) beginPaceTest(now clock.Moment) {
 func (p *Pipeline) isLate() bool { return p.silent || p.slow }
 
 // isStalled reports whether the connection is late, and the node is down for callers.
-func (p *Pipeline) isStalled() bool { return p.isLate() && p.backoff > 0 }
+func (p *Pipeline) isStalled() bool { return p.isLate() && p.isDownForCallers() }
 
 // holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does.
 func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 	// A late reply still renews a lease. Close sends what is left, as long as the connection answers.
-	if !p.isLate() || p.closing || c.Renews {
+	if !p.isLate() || p.isVoterClosing || c.Renews {
 		return false
 	}
 
@@ -175,7 +175,7 @@ func (c *Call) abandonedCopy() *Call {
 // MarkStalled records that a dial or a needed lookup is late, or that a connection has stalled (see above). For callers
 // the node is down from now on. MarkStalled returns the queued calls that fail. During Close it does nothing.
 func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
-	if p.closing {
+	if p.isVoterClosing {
 		return nil
 	}
 
@@ -202,7 +202,7 @@ func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
 func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []Result {
 	n := p.n
 	n.observeNoAnswer(now.Instant) // or the seals of other nodes would wait for this node's check
-	p.failure = diag.Timeout(err)
+	p.failure = diag.ExplainTimeout(err)
 
 	p.queue = slices.DeleteFunc(p.queue, func(c *Call) bool {
 		if p.staysQueued(c) {
@@ -249,7 +249,7 @@ func (p *Pipeline) endStall() {
 // killed on the server, and the keys that it may still write are deleted (promise P8).
 func (p *Pipeline) replace() {
 	p.drop()
-	p.hangUp = true // drop does that only in phaseOpen, and the first connection check may be the late reply
+	p.isEndingConn = true // drop does that only in phaseOpen, and the first connection check may be the late reply
 }
 
 // mustAbort reports whether the driver must close the connection without waiting for its batches.
@@ -258,11 +258,11 @@ func (p *Pipeline) mustAbort() bool {
 		return false
 	}
 
-	if p.closing {
+	if p.isVoterClosing {
 		return true
 	}
 
 	// A connection that is to end may lead to a replaced master. Its late replies would be counted under the
 	// confirmation of the successor.
-	return p.hangUp //mutant:SlowOldMaster false
+	return p.isEndingConn //mutant:SlowOldMaster false
 }

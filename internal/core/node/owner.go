@@ -41,7 +41,7 @@ func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment)
 		return // the lookup is older than what we know
 	}
 
-	wasFollowed := same && t.known && now.Since(n.seal.read) <= n.Lag
+	wasFollowed := same && t.known && now.LongestSince(n.seal.read) <= n.Lag
 	if !wasFollowed {
 		t.from = epoch
 	}
@@ -62,7 +62,7 @@ func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
 	n := p.n
 	t := &p.n.term
 	hasRisen := epoch > t.epoch
-	if hasRisen && now.Since(t.at) > n.Lag {
+	if hasRisen && now.LongestSince(t.at) > n.Lag {
 		p.drop()
 		return
 	}

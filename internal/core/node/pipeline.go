@@ -68,9 +68,9 @@ type Pipeline struct {
 	// phaseGreeting, and markOpen to phaseOpen. markDown leads to phaseDown from any of them. A connection that ends
 	// for another reason leads back to phaseCold (endConnection). Callers' calls are sent only in phaseOpen.
 	phase phase
-	// closing is set by Voter.Close, and never cleared. An open connection still sends the queued calls, but nothing is
+	// isVoterClosing is set by Voter.Close, and never cleared. An open connection still sends the queued calls, but nothing is
 	// dialled, confirmed or accepted any more.
-	closing bool
+	isVoterClosing bool
 
 	// The calls. From Submit until its answer, a call is either in queue or in one batch of out. nextBatch moves it into
 	// a batch, and Replied answers it or puts it back into queue. A queued call may also be cancelled or fail without
@@ -107,11 +107,11 @@ type Pipeline struct {
 
 	// What is wrong with the current connection. endConnection clears all of these. Only silent and slow can also end
 	// while the connection stays: silent with the next reply, and slow with a reply that comes in time (late.go).
-	hangUp bool  // send nothing more, and close the connection when its batches have returned
-	silent bool  // the oldest batch in flight has had no reply for the node timeout
-	slow   bool  // the last reply was late
-	broken bool  // a batch has failed on the connection; implies hangUp
-	unfit  error // why the votes still in flight on the connection do not count; implies hangUp
+	isEndingConn bool  // send nothing more, and close the connection when its batches have returned
+	silent       bool  // the oldest batch in flight has had no reply for the node timeout
+	slow         bool  // the last reply was late
+	broken       bool  // a batch has failed on the connection; implies isEndingConn
+	unfit        error // why the votes still in flight on the connection do not count; implies isEndingConn
 
 	// The dials. Next notes the time and the count of drops when a dial begins. If the count has changed by the time the
 	// connection opens, it may lead to an old master, and is closed at once.
@@ -124,8 +124,8 @@ type Pipeline struct {
 	confirming bool
 	confirmAt  time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
 
-	// Whether the node is down for callers, which it is exactly while backoff is above 0. Submit then answers most
-	// calls at once, with failure. markDown sets backoff when there is no usable connection, and MarkStalled when a
+	// Whether the node is down for callers (isDownForCallers).
+	// markDown sets backoff when there is no usable connection, and MarkStalled when a
 	// dial or a connection is late and goes on. So the node can be down for callers in any phase. Only markUp and
 	// endIdleDials clear backoff and failure.
 	backoff    time.Duration // the pause between dials, which doubles with each that fails
@@ -158,7 +158,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	p.endRest(c)
 
 	switch {
-	case p.backoff > 0 && !p.admitDespiteFailure(c, needsTry, now):
+	case p.isDownForCallers() && !p.admitDespiteFailure(c, needsTry, now):
 		// A single break sets no backoff, so calls wait for the dial after it, and fail only once that has failed.
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
@@ -186,13 +186,13 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 	p.judgeIdleDial()
 
 	switch {
-	case p.hangUp && len(p.out) == 0:
+	case p.isEndingConn && len(p.out) == 0:
 		p.endConnection()
 		return Step{Want: WantHangUp}
-	case p.hangUp, p.mustAbort(): // send nothing more, and wait for the batches in flight to return or fail
+	case p.isEndingConn, p.mustAbort(): // send nothing more, and wait for the batches in flight to return or fail
 	case p.phase == phaseOpen:
 		return p.nextBatch(now)
-	case p.closing: // Close opens no connection
+	case p.isVoterClosing: // Close opens no connection
 	case p.phase == phaseGreeting && len(p.out) == 0:
 		b := p.newBatch()
 		b.isGreeting = true
@@ -220,7 +220,7 @@ func (p *Pipeline) isAboutToDial() bool {
 // hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
-	if !p.serves() || p.closing {
+	if !p.serves() || p.isVoterClosing {
 		return true
 	}
 	if len(p.queue) > 0 || p.catchesUp || p.slow {
@@ -239,7 +239,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 // there is no such time.
 func (p *Pipeline) wakeAt() (time.Duration, bool) {
 	switch {
-	case len(p.out) > 0 || p.closing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
+	case len(p.out) > 0 || p.isVoterClosing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
 	case p.phase == phaseDown:
 		return p.retryAt, true
 	case p.n.address.waitEnd != 0:
@@ -281,7 +281,7 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
 		// A node that has timed out stays down until one of its own batches is answered in time.
 		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
-		p.slow = p.backoff > 0 || wasLate
+		p.slow = p.isDownForCallers() || wasLate
 		p.adopt(shared, now)
 	}
 	return nil
@@ -289,7 +289,7 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 
 // wasRefused reports whether the node is down for another reason than a timeout. It has nothing to do with p.refusal.
 func (p *Pipeline) wasRefused() bool {
-	return p.backoff > 0 && !diag.IsTimeout(p.failure)
+	return p.isDownForCallers() && !diag.IsTimeout(p.failure)
 }
 
 // markOpen opens the pipeline after a successful connection check.
@@ -297,8 +297,8 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase = phaseOpen
 	p.progressAt = now.Mono
-	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
-	p.n.seal.passed = false             // the seal is evaluated again on every connection
+	p.isEndingConn = p.dropsAtDial != p.drops // the dial may have gone to the old master
+	p.n.seal.passed = false                   // the seal is evaluated again on every connection
 	p.catchesUp = true
 
 	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
@@ -335,7 +335,7 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 
 // reject closes the connection to a server that cannot vote, and fails the queued calls.
 func (p *Pipeline) reject(err error, now clock.Moment, results []Result) []Result {
-	p.hangUp = true
+	p.isEndingConn = true
 	p.unfit = err
 	return p.markDown(err, now, results)
 }
@@ -349,7 +349,7 @@ func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []R
 	}
 
 	p.broken = true
-	p.hangUp = true
+	p.isEndingConn = true
 	p.rememberLost(p.conn)
 	if p.phase != phaseOpen {
 		return results // the node has been marked down already, and keeps that reason
@@ -375,7 +375,7 @@ const (
 // endConnection resets the state of a connection that has no batch in flight. Unless the node is down or idleDials is
 // on, the next connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
-	p.hangUp = false
+	p.isEndingConn = false
 	p.silent = false
 	p.slow = false
 	p.paceTestAt = 0
@@ -383,7 +383,7 @@ func (p *Pipeline) endConnection() {
 	p.adopted = false
 	p.unfit = nil
 
-	if p.backoff > 0 {
+	if p.isDownForCallers() {
 		p.n.reports.add(Event{GaveUp: true})
 	}
 
@@ -406,7 +406,7 @@ func (p *Pipeline) drop() {
 	p.endIdleDials()
 	p.released.isLeft = true
 	p.drops++ // markOpen closes a connection whose dial began before this
-	p.hangUp = p.hangUp || p.phase == phaseOpen
+	p.isEndingConn = p.isEndingConn || p.phase == phaseOpen
 }
 
 // requeue queues calls that must be sent again. They keep their order, ahead of all newer calls, and their node timeout
@@ -419,8 +419,11 @@ func (p *Pipeline) requeue(calls []*Call, now clock.Moment) {
 	}
 }
 
+// isDownForCallers reports whether Submit answers most calls at once, with p.failure.
+func (p *Pipeline) isDownForCallers() bool { return p.backoff > 0 }
+
 // serves reports whether the pipeline has a connection that accepts calls.
-func (p *Pipeline) serves() bool { return p.phase == phaseOpen && !p.hangUp }
+func (p *Pipeline) serves() bool { return p.phase == phaseOpen && !p.isEndingConn }
 
 // IsSettled reports whether the pipeline is open and idle, with no owed deletes and no connections left to kill.
 func (p *Pipeline) IsSettled() bool {
@@ -474,6 +477,6 @@ func DropsConn(err error) bool {
 // not for their own reply.
 func (p *Pipeline) awaitsStep(now clock.Moment) bool {
 	unconfirmed := p.confirming && p.mustAwaitConfirmation(now)
-	aboutToRedial := p.hangUp && len(p.out) == 0
+	aboutToRedial := p.isEndingConn && len(p.out) == 0
 	return p.isConnecting() || unconfirmed || aboutToRedial
 }

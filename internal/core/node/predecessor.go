@@ -26,7 +26,7 @@ type OldMaster struct {
 // connection or clock. endQuarantine empties it.
 type Predecessors struct {
 	// The old masters. Add adds one, and EndQuery removes one that has stepped down. seen and overflowed stay set. An
-	// empty Active proves something only if seen is set and overflowed is not (AllRetired).
+	// empty Active proves something only if seen is set and overflowed is not (HaveAllSteppedDown).
 	Active     []OldMaster // the old masters that may still grant locks
 	seen       bool        // a replacement was observed; nothing is known about unobserved ones
 	overflowed bool        // there were more than MaxOld
@@ -56,9 +56,9 @@ func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	}
 }
 
-// AllRetired reports whether a replacement was observed, and every old master has reported that it stepped down. It
+// HaveAllSteppedDown reports whether a replacement was observed, and every old master has reported that it stepped down. It
 // stays false after an overflow.
-func (p *Predecessors) AllRetired() bool { return p.seen && !p.overflowed && len(p.Active) == 0 }
+func (p *Predecessors) HaveAllSteppedDown() bool { return p.seen && !p.overflowed && len(p.Active) == 0 }
 
 // BeginQueries returns the old masters to query now, if any, and marks their queries as in progress.
 func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
@@ -73,10 +73,10 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 }
 
 // EndQuery records the result of a query that BeginQueries returned.
-func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
+func (p *Predecessors) EndQuery(of OldMaster, hasSteppedDown bool) {
 	// A server that was replaced again since the query began may have been promoted after it answered.
 	outdated := slices.Contains(p.outdated, of) //mutant:SlowWord false
-	if retired && !outdated {
+	if hasSteppedDown && !outdated {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}
 
@@ -111,16 +111,16 @@ func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
 	// quarantine.
 	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
 
-	namedFor := now.Waited(n.naming.since)
+	namedFor := now.ShortestSince(n.naming.since)
 	if n.mayHaveTakenAddress() {
 		namedFor = min(namedFor, n.watched.seenFor(now))
 	}
 	return max(0, withDrift-namedFor), n.Kind == Sentinel && isCurrent
 }
 
-// haveOldMastersRetired reports whether every master that the server has replaced is known to have stepped down.
-func (n *State) haveOldMastersRetired() bool {
-	return n.predecessors.AllRetired() && !n.mayHaveTakenAddress()
+// haveOldMastersSteppedDown reports whether every master that the server has replaced is known to have stepped down.
+func (n *State) haveOldMastersSteppedDown() bool {
+	return n.predecessors.HaveAllSteppedDown() && !n.mayHaveTakenAddress()
 }
 
 // awaitOldMaster marks the answer to an extend as one that counts only if no old master can grant the lock.

@@ -17,7 +17,7 @@ func TestPredecessors(t *testing.T) {
 	at := func(d time.Duration) clock.Instant { return clock.Instant{Mono: d} }
 	a, b := OldMaster{Addr: "a", ID: "1"}, OldMaster{Addr: "b", ID: "2"}
 	require.Empty(t, p.BeginQueries(at(0)), "nobody was replaced")
-	require.False(t, p.AllRetired(), "nor seen to be")
+	require.False(t, p.HaveAllSteppedDown(), "nor seen to be")
 
 	p.Add(a, "")
 	p.Next = at(0)
@@ -28,22 +28,22 @@ func TestPredecessors(t *testing.T) {
 	require.Equal(t, []OldMaster{a}, p.BeginQueries(at(SentinelEvery)))
 
 	p.EndQuery(b, true)
-	require.False(t, p.AllRetired(), "that was about another one")
+	require.False(t, p.HaveAllSteppedDown(), "that was about another one")
 	p.EndQuery(a, true)
-	require.True(t, p.AllRetired())
+	require.True(t, p.HaveAllSteppedDown())
 
 	p.Add(b, "")
 	p.Add(a, "")
-	require.False(t, p.AllRetired())
+	require.False(t, p.HaveAllSteppedDown())
 	require.Equal(t, []OldMaster{b, a}, p.BeginQueries(at(time.Hour)))
 	p.EndQuery(a, true)
 	p.EndQuery(b, false)
-	require.False(t, p.AllRetired(), "one of two")
+	require.False(t, p.HaveAllSteppedDown(), "one of two")
 
 	p.Add(a, "2")
 	require.Equal(t, []OldMaster{a}, p.Active, "b is the master again")
 	p.EndQuery(a, true)
-	require.True(t, p.AllRetired())
+	require.True(t, p.HaveAllSteppedDown())
 
 	for i := range MaxOld + 1 {
 		p.Add(OldMaster{Addr: "c", ID: fmt.Sprint(i)}, "")
@@ -52,5 +52,5 @@ func TestPredecessors(t *testing.T) {
 		p.EndQuery(o, true)
 	}
 	require.Empty(t, p.Active)
-	require.False(t, p.AllRetired(), "one was not asked")
+	require.False(t, p.HaveAllSteppedDown(), "one was not asked")
 }

@@ -85,7 +85,7 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 	}
 
 	byTimestamp := s.At + q - now.Wall
-	byFirstRead := q - now.Waited(n.seal.seen)
+	byFirstRead := q - now.ShortestSince(n.seal.seen)
 	left := min(byTimestamp, byFirstRead)
 	if n.seal.after != (clock.Instant{}) { //mutant:SealAge false
 		left = max(left, q-(now.Mono-n.seal.after.Mono))
@@ -130,7 +130,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 // quarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
 // quarantine. It returns nil if no quarantine is known.
 func (n *State) quarantineAnswer(now clock.Moment) *Answer {
-	if !n.Deployment.HasQuarantine() { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
+	if !n.Deployment.HasQuarantine() { //mutant:NoSeal true //mutant:BucketSeal n.ClusterVotes > 0
 		return nil
 	}
 

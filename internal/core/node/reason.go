@@ -52,7 +52,7 @@ func (n *State) bindReason(text string) {
 func (n *State) whyQuarantined() string {
 	current, _ := seal.Parse(n.seal.text)
 	switch {
-	case n.newSeal.needed, current.Corrects(n.reason.seal): // shortening a quarantine corrects its seal
+	case n.newSeal.needed, current.EqualsOrCorrects(n.reason.seal): // shortening a quarantine corrects its seal
 		return n.reason.why
 	case n.hasEvicted():
 		return whyPerhapsEvicted

@@ -105,7 +105,7 @@ func (p *Pipeline) learnServer(reply *backend.Reply) {
 	}
 
 	// A connection that is being dropped still leads to the replaced server.
-	r.isLeft = r.isLeft && p.hangUp
+	r.isLeft = r.isLeft && p.isEndingConn
 }
 
 // takeDelete returns the next delete for a batch, or nil. Those that are owed come first. The remembered releases follow,

@@ -39,7 +39,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	}
 	late := p.wasLate(b, now)
 	p.silent = p.silent && err != nil
-	err = diag.Timeout(err)
+	err = diag.ExplainTimeout(err)
 
 	n.readIdentities(b.Calls, b.Replies)
 	if b.isGreeting {
@@ -147,7 +147,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 		st = eligibility{vote: vote.Failed, err: errUnprobed, needsHello: true}
 	case b.checkAt >= 0:
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
-		p.hangUp = p.hangUp || st.drop
+		p.isEndingConn = p.isEndingConn || st.drop
 		if st.needsHello {
 			// Make a connection check due, and send it even if no caller is waiting.
 			p.helloAt = clock.Instant{}
@@ -160,7 +160,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 		r := &b.Replies[b.sealAt]
 		p.n.readSealReply(r, now)
 		if r.Code == backend.Error {
-			p.hangUp = p.hangUp || DropsConn(r.Err)
+			p.isEndingConn = p.isEndingConn || DropsConn(r.Err)
 		}
 	}
 	return st
@@ -253,7 +253,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	switch r.Code {
 	case backend.Error:
 		a.Err = p.n.Keys().Explain(r.Err)
-		p.hangUp = p.hangUp || DropsConn(r.Err)
+		p.isEndingConn = p.isEndingConn || DropsConn(r.Err)
 	case backend.None:
 		a.Err = cmp.Or(err, vote.ErrNoReply)
 	}
@@ -394,7 +394,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case !st.quarantined: //mutant:ExtendBound true
 		a.Err = st.err
 		a.Code = backend.Error
-	case p.n.mayHaveReplaced() && !stopped && !p.n.haveOldMastersRetired():
+	case p.n.mayHaveReplaced() && !stopped && !p.n.haveOldMastersSteppedDown():
 		p.n.awaitOldMaster(a, now.Instant)
 	}
 	return false

@@ -9,5 +9,5 @@ import (
 
 // Keys describes the keys that the node's user must be allowed, for the advice on a refusal.
 func (c Config) Keys() diag.Keys {
-	return diag.Keys{Prefix: strings.TrimPrefix(c.Deployment.SealKey, backend.SealPrefix), Cluster: c.Votes > 0}
+	return diag.Keys{Prefix: strings.TrimPrefix(c.Deployment.SealKey, backend.SealPrefix), Cluster: c.ClusterVotes > 0}
 }

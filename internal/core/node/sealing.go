@@ -112,7 +112,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		n.readQuarantine(r, now)
 
 		// A corrected timestamp makes no new seal, so the time for which we have seen this one still counts.
-		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
+		if got, ok := seal.Parse(r.Seal); ok && got.EqualsOrCorrects(n.seal.text) {
 			n.seal.text = r.Seal
 			n.seal.term = r.Term
 			n.seal.hasTime = got.At != 0 && n.seal.hasTime

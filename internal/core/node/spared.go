@@ -44,7 +44,7 @@ func (s *newSeal) awaitsAge() bool {
 func (p *Pipeline) isAgeLookupDue() bool {
 	s := &p.n.newSeal
 	isWanted := s.awaitsAge() && s.age == ageUnasked
-	canBegin := !p.confirming && !p.closing
+	canBegin := !p.confirming && !p.isVoterClosing
 	return isWanted && canBegin && p.n.Deployment.MaySeal()
 }
 

@@ -40,7 +40,7 @@ func WriteTest(key string) backend.Call { return backend.Call{Op: backend.Try, K
 
 // queueWriteTest queues a write test if one is due.
 func (p *Pipeline) queueWriteTest(now clock.Moment) {
-	if !p.refusal.isOn || p.closing {
+	if !p.refusal.isOn || p.isVoterClosing {
 		return
 	}
 	hasSiblingPassed := p.refusal.yields && !p.siblings.isRefusing()
@@ -68,7 +68,7 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 	}
 
 	// The test only has to escape a refusal, so it also passes in quarantine.
-	hasPassed := c.isWriteTest && a.Code != backend.None && !p.hangUp // an error that ends the connection is no recovery
+	hasPassed := c.isWriteTest && a.Code != backend.None && !p.isEndingConn // an error that ends the connection is no recovery
 	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}
 		n.reports.wakeOthers = n.reports.wakeOthers || p.siblings.isRefusing() // the siblings that yield

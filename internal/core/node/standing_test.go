@@ -30,7 +30,7 @@ func TestPipeline_QueuesNoWriteTestWhileClosing(t *testing.T) {
 	for closing, want := range map[bool]int{false: 1, true: 0} {
 		p := &NewMachine(Config{Deployment: &Deployment{}}).Pipeline
 		p.refusal.isOn = true
-		p.closing = closing
+		p.isVoterClosing = closing
 
 		p.queueWriteTest(clock.Moment{})
 		require.Len(t, p.queue, want)

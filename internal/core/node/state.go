@@ -25,16 +25,16 @@ const (
 
 // Config is the immutable configuration of a node.
 type Config struct {
-	Kind       Kind
-	Index      int // index of the node's vote
-	SealIndex  int // index in the Deployment; equal to Index, except that each bucket of a Cluster has its own
-	Votes      int // number of votes of the Cluster that this bucket belongs to; 0 for other kinds
-	Name       string
-	DB         int
-	Deployment *Deployment
-	Patience   *hedge.Patience // shared by all buckets of a Cluster
-	Timeout    time.Duration   // the Locker's node timeout, after which a request is late
-	Lag        time.Duration   // how long a replaced master of this vote may continue to grant locks
+	Kind         Kind
+	Index        int // index of the node's vote
+	SealIndex    int // index in the Deployment; equal to Index, except that each bucket of a Cluster has its own
+	ClusterVotes int // number of votes of the Cluster that this bucket belongs to; 0 for other kinds
+	Name         string
+	DB           int
+	Deployment   *Deployment
+	Patience     *hedge.Patience // shared by all buckets of a Cluster
+	Timeout      time.Duration   // the Locker's node timeout, after which a request is late
+	Lag          time.Duration   // how long a replaced master of this vote may continue to grant locks
 }
 
 // IsGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.
@@ -99,7 +99,7 @@ func NewMachine(c Config) *Machine {
 // spec returns the settings that the node's seal should have.
 func (n *State) spec() seal.Spec {
 	s := n.Deployment.Spec(n.DB)
-	s.Votes = n.Votes
+	s.Votes = n.ClusterVotes
 	return s
 }
 

@@ -95,7 +95,7 @@ func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).isUnconfirme
 
 // IsDown reports whether the node is down for callers, so that most calls fail at once (see [Pipeline.Submit]).
 func (v *Voter) IsDown() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.Pipeline.backoff > 0 })
+	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.Pipeline.isDownForCallers() })
 }
 
 // Failure returns why the node is down or late, or nil.
@@ -124,7 +124,7 @@ func (v *Voter) RunID() string {
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		p := &n.Pipeline
-		if p.isConnecting() && p.backoff == 0 {
+		if p.isConnecting() && !p.isDownForCallers() {
 			return true
 		}
 

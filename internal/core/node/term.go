@@ -55,7 +55,7 @@ func (t *term) learn(m MasterInfo, now clock.Instant, same bool) {
 }
 
 // since returns a lower bound on how long the server has been the master.
-func (t *term) since(now clock.Instant) time.Duration { return t.age + max(0, now.Waited(t.at)) }
+func (t *term) since(now clock.Instant) time.Duration { return t.age + max(0, now.ShortestSince(t.at)) }
 
 // sealedTerm is the term that is stored with a seal.
 type sealedTerm struct {
@@ -140,7 +140,7 @@ func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 
 	// A new client has only the age that the sentinels report, and not the longer one that this client has seen.
 	t, ok := parseTerm(r.Term, r.Seal)
-	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
+	reportedAge := n.term.reportedAge + max(0, now.ShortestSince(n.term.at))
 	reportedSince := n.clock.timeAt(now) - reportedAge.Microseconds()
 	return !ok || t.epoch != n.rewrittenEpoch(r.Term, r.Seal) || t.at < reportedSince
 }

@@ -51,7 +51,7 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 	// The seal may have lost its timestamp since it was copied, so the copy tells its age. That age is limited too, or
 	// one test run would admit test mode for ever.
 	got, _ := seal.Parse(r.Seal)
-	if got.Corrects(r.Origin) {
+	if got.EqualsOrCorrects(r.Origin) {
 		copied, _ := seal.Parse(r.Origin)
 		return !isBegunWithin(copied, copiedFor, wall) //mutant:EndlessCopy false
 	}
@@ -78,7 +78,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	}
 
 	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
-	needsCopy := r.Seal != "" && !got.Corrects(r.Origin)
+	needsCopy := r.Seal != "" && !got.EqualsOrCorrects(r.Origin)
 	shown := seal.Ours
 	if needsCopy {
 		shown = seal.Missing // makes the other pipelines check their nodes

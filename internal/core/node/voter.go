@@ -82,8 +82,8 @@ type Watcher struct {
 type Follower interface {
 	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch, RecordProbe or Drop.
 	Confirm(ctx context.Context, timeout time.Duration) error
-	// Retired reports whether an old master has stepped down, or is in fact the current master.
-	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
+	// HasSteppedDown reports whether an old master has stepped down, or is in fact the current master.
+	HasSteppedDown(ctx context.Context, old OldMaster, timeout time.Duration) bool
 	// Peers queries the master and the other servers of its group for an inquiry.
 	Peers(ctx context.Context, q Question, timeout time.Duration) Peers
 }
@@ -157,7 +157,7 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 	defer v.mu.Unlock()
 
 	p := &v.state.Pipeline
-	if p.closing {
+	if p.isVoterClosing {
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
 
@@ -214,7 +214,7 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	v.abortIfDue()
 
 	// A Voter that has never been used gets no goroutine until it is to connect.
-	starts := p.mustDial && !p.closing
+	starts := p.mustDial && !p.isVoterClosing
 	if v.started || starts {
 		v.wakeDriver()
 	}
@@ -352,7 +352,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		// A caller has no timer, and must return. So it passes on any work, including a Close that found the pipeline
 		// claimed and would otherwise wait for ever.
 		t.passesOn = inline && p.hasWork(now)
-		//mutant:RaceIdlePipeline t.passesOn = t.passesOn && !p.closing
+		//mutant:RaceIdlePipeline t.passesOn = t.passesOn && !p.isVoterClosing
 		if t.passesOn {
 			break
 		}
@@ -490,7 +490,7 @@ func (v *Voter) reportEvents() (reported bool) {
 		reported = len(events) > 0 || wakeOthers
 		v.reporting = reported
 	}
-	closing := v.state.Pipeline.closing
+	closing := v.state.Pipeline.isVoterClosing
 	v.mu.Unlock()
 	if !reported {
 		return false
@@ -546,16 +546,16 @@ func (v *Voter) askOldMasters() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	if v.follower == nil || v.state.Pipeline.closing {
+	if v.follower == nil || v.state.Pipeline.isVoterClosing {
 		return
 	}
 
 	for _, old := range v.state.predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
-			retired := v.follower.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
+			hasSteppedDown := v.follower.HasSteppedDown(hedge.Patient(v.ctx), old, v.state.Timeout)
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.state.predecessors.EndQuery(old, retired)
+			v.state.predecessors.EndQuery(old, hasSteppedDown)
 		})
 	}
 }
@@ -566,7 +566,7 @@ func (v *Voter) askOldMasters() {
 func (v *Voter) Close() {
 	var greeting backend.Conn
 	v.change(func(p *Pipeline) {
-		p.closing = true
+		p.isVoterClosing = true
 		p.endPacing() // this is the last chance for those deletes
 		if p.phase == phaseGreeting {
 			greeting = v.conn
@@ -590,7 +590,7 @@ func (v *Voter) Close() {
 func (v *Voter) finish() bool {
 	v.mu.Lock()
 	p := &v.state.Pipeline
-	if !p.closing || v.driven || v.receiving {
+	if !p.isVoterClosing || v.driven || v.receiving {
 		v.mu.Unlock()
 		return false
 	}

@@ -69,7 +69,7 @@ func (w *watched) seenFor(now clock.Instant) time.Duration {
 	if !w.wasSeen {
 		return 0
 	}
-	return now.Waited(w.seenAt)
+	return now.ShortestSince(w.seenAt)
 }
 
 // limitAge returns the age that the sentinels report for the address, or less if another process had the address since.
@@ -78,7 +78,7 @@ func (w *watched) limitAge(age time.Duration, now clock.Instant) time.Duration {
 	if !w.tookAddress { //mutant:AgeOfAddress true
 		return age
 	}
-	return min(age, now.Waited(w.otherAt))
+	return min(age, now.ShortestSince(w.otherAt))
 }
 
 // excludes reports whether the sentinels watch another process than the one with runID. A server may hide its run_id.

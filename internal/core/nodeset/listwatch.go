@@ -316,7 +316,7 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
 
 	// A foreign seal means that our list is no longer in force, so there is nothing to compare.
-	unusable := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil
+	unusable := clock.Read(s.Clock).LongestSince(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil
 
 	for i := range answers {
 		r := answers[i].Reply

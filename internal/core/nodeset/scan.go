@@ -164,7 +164,7 @@ func (sc *scan) fail(sealSites []*node.Voter, err error) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	for _, v := range sealSites {
-		sc.failed[v.Config().Index] = diag.Timeout(err)
+		sc.failed[v.Config().Index] = diag.ExplainTimeout(err)
 	}
 }
 
@@ -190,7 +190,7 @@ func (w *walk) run(ctx context.Context) error {
 			w.failingSince = time.Now()
 		}
 
-		turnedSilent := served && errors.Is(diag.Timeout(err), diag.ErrSilent)
+		turnedSilent := served && errors.Is(diag.ExplainTimeout(err), diag.ErrSilent)
 		hasAnswered := w.servers > 0 || turnedSilent
 		if !hasAnswered || w.servers > maxServers || time.Since(w.failingSince) >= RetryFor {
 			return err

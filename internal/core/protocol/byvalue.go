@@ -123,7 +123,7 @@ func (s *State) hasLostKey(i int) bool {
 // hasGap reports whether the lease has long keys, and its last successful round is a max TTL ago. The nodes may have
 // forgotten an unlock since, so a round must find the value on a quorum before any key is refilled.
 func (s *State) hasGap(now clock.Instant) bool {
-	return s.NeedsRefresh() && now.Since(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
+	return s.NeedsRefresh() && now.LongestSince(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
 }
 
 // IsPastQuarantine reports whether the lease is valid although a node may have lost its key, and served a whole

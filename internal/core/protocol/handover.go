@@ -25,7 +25,7 @@ func (s *State) CanHandOver(now clock.Moment) bool {
 	switch {
 	case s.HandOvers >= s.handOverLimit():
 		return false
-	case now.Since(s.HeldSince) > longestHandedHold: //mutant:SeenToken false
+	case now.LongestSince(s.HeldSince) > longestHandedHold: //mutant:SeenToken false
 		return false
 	case now.Mono-s.HeldSince.Mono < s.MinHold: // the release keeps the key for the rest of the min hold
 		return false
@@ -55,7 +55,7 @@ func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {
 	// CanHandOver has checked the validity already, but the receiver's goroutine may have been paused since.
 	//mutant:StaleGift return true, false
-	unchecked := now.Since(s.Validity.From.Instant) >= s.maxUnchecked()
+	unchecked := now.LongestSince(s.Validity.From.Instant) >= s.maxUnchecked()
 	//mutant:BlindGift unchecked = 3*s.Validity.Left(now.Instant) < 2*s.TTL
 	tooShort := s.Validity.Left(now.Instant) < s.MinHold //mutant:BriefGift false
 	return s.IsAlive(now.Instant), unchecked || tooShort

@@ -15,7 +15,9 @@ type Validity struct {
 }
 
 // Left returns the time that remains; zero or less when the validity has ended.
-func (v Validity) Left(now clock.Instant) time.Duration { return v.Length - now.Since(v.From.Instant) }
+func (v Validity) Left(now clock.Instant) time.Duration {
+	return v.Length - now.LongestSince(v.From.Instant)
+}
 
 // End returns the end on the monotonic clock.
 func (v Validity) End() time.Duration { return v.From.Mono + v.Length }
@@ -48,13 +50,13 @@ type Backing struct {
 }
 
 // Lasts reports whether the node still backs the token.
-func (b Backing) Lasts(now clock.Instant) bool { return now.Since(b.From) < b.Length }
+func (b Backing) Lasts(now clock.Instant) bool { return now.LongestSince(b.From) < b.Length }
 
 // outlasts reports whether the token's key stays on a replaced master for as long as any client counts that master's
 // votes. The old master can then give no vote to another token, so renewals may count on its successor.
 func (b Backing) outlasts(old vote.OldMaster, now clock.Instant) bool {
 	//mutant:ShortBacking old.CountsFor = 0
-	return old.IsBounded && now.Since(b.From)+old.CountsFor < b.Length
+	return old.IsBounded && now.LongestSince(b.From)+old.CountsFor < b.Length
 }
 
 // End returns the end on the monotonic clock.

@@ -245,7 +245,7 @@ func (s *Scheduler[L]) takeDue() (due []*Entry[L]) {
 
 	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further. Every pass
 	// checks that, since busy leases can keep one firing going for any time.
-	suspended := s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
+	suspended := s.last != (clock.Instant{}) && now.LongestSince(s.last) > now.Mono-s.last.Mono+slack
 	s.last = now.Instant
 	if suspended {
 		due = slices.Clone(s.queue)

@@ -147,9 +147,9 @@ func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	return Ours, got
 }
 
-// Corrects reports whether s is the seal in text with the same or an earlier time. A client rewrites a seal in this way
+// EqualsOrCorrects reports whether s is the seal in text with the same or an earlier time. A client rewrites a seal in this way
 // if its time was wrong, or is already past for all clients. Such a seal does not count as a new one.
-func (s Seal) Corrects(text string) bool {
+func (s Seal) EqualsOrCorrects(text string) bool {
 	was, ok := Parse(text)
 	return ok && was.Spec == s.Spec && was.Replid == s.Replid && s.At <= was.At
 }

@@ -69,9 +69,9 @@ func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
 	return a.Probe(ctx, func(string) {})
 }
 
-// Retired asks a master from which the address has moved away, over the kept connection, and reports whether it has
+// HasSteppedDown asks a master from which the address has moved away, over the kept connection, and reports whether it has
 // stepped down.
-func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+func (a *Address) HasSteppedDown(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	conn, ok := a.endpoint.lend(old.ID)
 	defer conn.Close()
 	if !ok {

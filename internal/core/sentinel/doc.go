@@ -34,7 +34,7 @@
 // The majority must also agree on the process at that address, since a host name can move (process.go).
 //
 // Master passes its result to the voter. If the master has changed, the voter drops its connection, and uses
-// [Watch.Retired] to find out whether the old master has stepped down. If no majority confirms the master for
+// [Watch.HasSteppedDown] to find out whether the old master has stepped down. If no majority confirms the master for
 // [node.ConfirmationTTL], its answers stop counting.
 //
 // # Endpoints

@@ -387,9 +387,9 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true
 }
 
-// Retired queries an old master directly, and reports whether it has stepped down or is the current master again. The
+// HasSteppedDown queries an old master directly, and reports whether it has stepped down or is the current master again. The
 // voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
-func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+func (w *Watch) HasSteppedDown(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	pace := &hedge.Pace{Patience: w.lookupPace.Patience}
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Pace: pace, Group: &w.wg})

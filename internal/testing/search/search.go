@@ -40,7 +40,7 @@ func (w *searchWorld) key() (k searchKey) {
 			acquiring && w.votes[i] == vote.Granted, acquiring && w.votes[i] == vote.Held, acquiring && w.votes[i] == vote.Failed,
 			l.Confirmed, l.ReaddedIn > 0, l.ReaddedIn > 0 && l.ReaddedIn == s.Seq,
 			s.InFlight && l.Counted, s.InFlight && l.Err != nil, s.InFlight && (l.Code == backend.Readded || l.Code == backend.Other || l.Code == backend.Broken),
-		}, uint8(n.answer), n.life, n.quarantine, ticks(l.Backing.Length-now.Since(l.Backing.From)))
+		}, uint8(n.answer), n.life, n.quarantine, ticks(l.Backing.Length-now.LongestSince(l.Backing.From)))
 	}
 	slices.Sort(k[:3])
 	k[3] = pack([]bool{s.TTL > 0, acquiring, s.InFlight, s.Seq > 0, s.ExtendErr != nil}, w.rivalLeft, w.roundLeft(), ticks(s.Validity.Left(now)))

@@ -221,7 +221,7 @@ func (w *searchWorld) roundLeft() uint8 {
 	if s.Seq == 0 {
 		ttl = s.TTL
 	}
-	return ticks(ttl - w.moment().Since(s.RoundStart.Instant))
+	return ticks(ttl - w.moment().LongestSince(s.RoundStart.Instant))
 }
 
 func (w *searchWorld) hear(i int) bool {

@@ -422,7 +422,7 @@ func (c *change) judgeLists() error {
 			// Record the whole old list in place of only the nodes that have its seal. Its empty nodes are closed too,
 			// and must count for a later run.
 			old := c.oldList()
-			fitsOld := c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes
+			fitsOld := c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().ClusterVotes
 			if i == 0 && fitsOld {
 				lists[0] = old
 			}

@@ -105,7 +105,7 @@ func (p *participant) learn(r *backend.Reply) {
 // same buckets differently, and a change reaches all buckets, so in that case p represents all of the old votes.
 func (p *participant) votes() []string {
 	was := p.lastInForce().Votes
-	now := p.voter().Config().Votes
+	now := p.voter().Config().ClusterVotes
 	if was == 0 || now == 0 || was == now {
 		return []string{p.addr}
 	}
@@ -223,7 +223,7 @@ func (c *change) read(ctx context.Context) error {
 			p := participants[i]
 			id := hellos[i].Reply.Facts.RunID
 			if q := servers[id]; q != nil {
-				mayShareServer := q.set == s && p.voter().Config().Votes != 0 // buckets of one Cluster
+				mayShareServer := q.set == s && p.voter().Config().ClusterVotes != 0 // buckets of one Cluster
 				if !mayShareServer {
 					return duplicateServerError(p, q)
 				}
@@ -298,7 +298,7 @@ func duplicateServerError(p, q *participant) error {
 	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
 		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
 	}
-	if p.voter().Config().Votes == 0 || q.voter().Config().Votes == 0 {
+	if p.voter().Config().ClusterVotes == 0 || q.voter().Config().ClusterVotes == 0 {
 		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it the same way in both lists")
 	}
 	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it the same way in both lists: "+

@@ -161,7 +161,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	if before.Code != backend.OK {
 		return got.At >= began.Truncate(time.Millisecond) // a seal's time has whole milliseconds
 	}
-	return !got.Corrects(before.Reply.Seal) || before.Reply.QuarantineExcess > node.NoticeableStep
+	return !got.EqualsOrCorrects(before.Reply.Seal) || before.Reply.QuarantineExcess > node.NoticeableStep
 }
 
 // isOutdatedByEviction reports whether the site had a valid seal during the call, and has only evicted keys since. That is

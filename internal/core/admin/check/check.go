@@ -52,7 +52,7 @@ const moreTimeAdvice = "check again, and give the check more time"
 // addUnchecked adds a warning that a check could not be made, and why. Without it, the lack of a finding would look
 // like a pass.
 func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
-	text, do := diag.Advice(diag.Timeout(why), "check again")
+	text, do := diag.Advice(diag.ExplainTimeout(why), "check again")
 	if ctx.Err() != nil {
 		text = ctx.Err().Error()
 		do = moreTimeAdvice
