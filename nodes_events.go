@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
@@ -24,7 +25,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, e node.Event) {
 	case e.Replaceable:
 		l.log.Warn(vote+" replicas",
 			"redlock: this Sentinel group lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1",
-			"node", c.Name, "do", node.MinReplicasAdvice)
+			"node", c.Name, "do", diag.MinReplicasAdvice)
 	case e.SealRefused:
 		// The server cannot vote without a seal, so its subscription is dropped like that of a server that is down.
 		l.subscriptions.Disconnect(c.Index)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file has the option of cache mode, and refuses what that mode cannot promise. The ledger is specified in
@@ -50,5 +50,5 @@ func (r *request) checkRecordsKept(ctx context.Context) error {
 		return nil
 	}
 	return &ConfigError{"node " + name, "", fmt.Sprintf("may evict the record of a job or a crash pause (maxmemory-policy %.40s), "+
-		"so a job could run twice, and a pause could end early; %s", policy, node.VolatileAdvice)}
+		"so a job could run twice, and a pause could end early; %s", policy, diag.VolatileAdvice)}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/admin/check"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/schedule"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -95,7 +95,8 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &backend.Facts{GoodReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
-			n := node.NewMachine(node.Config{Name: "node", Deployment: node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)})
+			members := trust.NewMembership(seal.NewSettings([]string{"node"}, seal.Strict, defaultPrefix, time.Second))
+			n := trust.NewState(members, trust.Config{Name: "node"})
 			reply := &backend.Reply{Code: backend.OK, Facts: f, Master: true, Replid: "r"}
 			err := n.HelloError(reply)
 			switch c.mode {
@@ -108,7 +109,7 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 			default:
 				require.NoError(t, err)
 			}
-			n.ClusterVotes = 3
+			n = trust.NewState(members, trust.Config{Name: "node", ClusterVotes: 3})
 			if c.mode == "cluster" {
 				require.NoError(t, n.HelloError(reply), "as a vote of a Cluster")
 			} else {

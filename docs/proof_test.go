@@ -21,7 +21,7 @@ import (
 // proofPages are the pages that cite tests, mutants and commands.
 var proofPages = []string{"docs/design/safety.md", "docs/design/proof.md", "docs/design/models.md", "docs/design/guards.md", "docs/design/decisions.md",
 	"docs/design/run-records.md", "docs/design/formats.md", "docs/design/failovers.md", "docs/performance.md", "docs/quarantine.md",
-	"docs/design/chaos.md", "bench/README.md", "chaos_test/README.md", "README.md", "CONTRIBUTING.md", "SECURITY.md"}
+	"docs/design/addresses.md", "docs/design/chaos.md", "bench/README.md", "chaos_test/README.md", "README.md", "CONTRIBUTING.md", "SECURITY.md"}
 
 func page(t *testing.T, path string) string {
 	t.Helper()

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/config"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file has the settings of a test, their defaults, and the times and properties that follow from them.
@@ -199,7 +199,7 @@ func (c Config) hold() time.Duration {
 // since a replaced master may go on granting locks for a while.
 func (c Config) quarantine() time.Duration {
 	if c.has(testbed.Sentinel, testbed.Cluster, testbed.Endpoint) {
-		return seal.Quarantine(c.MaxTTL) + node.DeposedFor
+		return seal.Quarantine(c.MaxTTL) + trust.DeposedFor
 	}
 	return seal.Quarantine(c.MaxTTL)
 }
@@ -217,7 +217,7 @@ func (c Config) progressBound() judge.Bound {
 	const slack = 2 * time.Second
 	all := c.TTL + c.quarantine() + slack
 	if c.can(needsPlainServers) {
-		all += node.DeposedFor // a master may have been a replica
+		all += trust.DeposedFor // a master may have been a replica
 	}
 	return judge.Bound{All: all, Slack: slack}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file plans the random faults, and faults_inject.go carries them out. All choices come from one seeded generator, so a
@@ -245,7 +245,7 @@ func (p *plan) addClientFault(t time.Duration) bool {
 func (p *plan) quarantine(i int) time.Duration {
 	q := p.c.quarantine()
 	if p.wasReplica[i] && !p.c.replicated() {
-		q += node.DeposedFor
+		q += trust.DeposedFor
 	}
 	return q
 }

@@ -38,7 +38,7 @@ func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes 
 		case n.Err != nil: // keep the first error of a node or its buckets
 		case onlyReads && diag.LacksRight(a.Err):
 			untested = append(untested, n.Node)
-		case onlyReads && hasOtherSettings && !set.Deployment.IsInForce():
+		case onlyReads && hasOtherSettings && !set.Deployment.Survey().IsInForce:
 			// Such a command need not have the clients' settings, and the node may well vote for those.
 		default:
 			n.Err = a.Err

@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -127,7 +129,7 @@ func scenarioOutageBesideStranger(t *testing.T) string {
 		n.Lead(seedName, n.other, 0)
 
 		defer n.cutOff(0, 2)()
-		n.tryFor(rival, node.LeaveInDoubtAfter+node.DeposedFor)
+		n.tryFor(rival, locate.LeaveInDoubtAfter+trust.DeposedFor)
 		return rival
 	})
 }
@@ -142,7 +144,7 @@ func scenarioStallBesideStranger(t *testing.T) string {
 			m.Hang()
 			defer m.Resume()
 		}
-		n.tryFor(rival, node.LeaveAfter/2)
+		n.tryFor(rival, locate.LeaveAfter/2)
 		return rival
 	})
 }
@@ -154,7 +156,7 @@ func scenarioEmptyServerAtSeed(t *testing.T) string {
 		n.Lead(seedName, locktest.NewEmptyMember(), 0)
 
 		defer n.cutOff(0, 1, 2, 3)()
-		n.tryFor(rival, 2*node.LeaveAfter)
+		n.tryFor(rival, 2*locate.LeaveAfter)
 		n.Lead(seedName, n.other, 0)
 		return rival
 	})
@@ -166,7 +168,7 @@ func scenarioLedBackHome(t *testing.T) string {
 		rival := n.runningClient(seedName)
 		n.Lead(seedName, n.other, 0)
 		heal := n.cutOff(0, 1, 2, 3)
-		require.True(n.t, n.tryFor(rival, 2*node.LeaveAfter+locktest.ClusterQuarantine), "the rival follows its name")
+		require.True(n.t, n.tryFor(rival, 2*locate.LeaveAfter+locktest.ClusterQuarantine), "the rival follows its name")
 
 		heal()
 		n.Lead(seedName, n.ours, 0)
@@ -210,10 +212,10 @@ func scenarioAddressLeadsToAnotherMaster(t *testing.T) (violation string) {
 
 		heal := n.cutOff(0)
 		n.Lead(locktest.FakeAddr(0), n.ours, 1)
-		require.False(t, n.tryFor(l, node.ConfirmationTTL))
+		require.False(t, n.tryFor(l, trust.ConfirmationTTL))
 
 		heal()
-		if !n.tryFor(l, node.ConfirmationTTL) {
+		if !n.tryFor(l, trust.ConfirmationTTL) {
 			violation = "the client fails although all addresses are right again"
 		}
 	})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -259,7 +259,7 @@ func initAfterEviction(t *testing.T, client func(cache, ...redlock.Option) *redl
 func scenarioHeirEvictsLedger(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
-		s := &shard{t: t, kind: node.Sentinel, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
+		s := &shard{t: t, kind: trust.Sentinel, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
 		time.Sleep(time.Minute) // no server has just started
 		holder := s.client(s.a, 1, redlock.WithCacheMode())
 		require.NoError(t, holder.Init(t.Context()))

@@ -15,7 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/mutant"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -74,7 +74,7 @@ func scenarioEarlyWord(t *testing.T) (violation string) {
 		require.NoError(t, b.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
 		held, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		time.Sleep(2 * node.LookupTTL)
+		time.Sleep(2 * locate.LookupTTL)
 
 		f.FailOver(0, 1, 4, 1)
 		f.Delay(0, 2*time.Millisecond) // the new master is heard first
@@ -230,7 +230,7 @@ func scenarioSlotBack(t *testing.T) (violation string) {
 		// The slot returns to master 0, which lacks the lock.
 		f.Mems[0].Delete(cluster.BucketTags()[5] + locktest.DefaultPrefix + name)
 		f.Give([]int{5}, 0, 9)
-		time.Sleep(2 * node.LookupTTL)
+		time.Sleep(2 * locate.LookupTTL)
 		locktest.NodesOf(b).Voters[0].ForKey(locktest.DefaultPrefix + name).Drop()
 
 		for ; held.Err() == nil && violation == ""; time.Sleep(20 * time.Millisecond) {

@@ -2,6 +2,7 @@ package guards_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,8 +11,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -71,13 +73,17 @@ func scenarioSlowOldMaster(t *testing.T) (violation string) {
 // scenarioSlowWord is hazard H12: an old master says that it has stepped down. Before that arrives, it is the master
 // again and is replaced again.
 func scenarioSlowWord(*testing.T) (violation string) {
-	var p node.Predecessors
-	a, b := node.OldMaster{Addr: "a", ID: "1"}, node.OldMaster{Addr: "b", ID: "2"}
-	p.Add(a, b.ID)
-	p.BeginQueries(clock.Instant{})
-	p.Add(b, a.ID)
-	p.Add(a, b.ID)
-	if p.EndQuery(a, true); p.AllRetired() {
+	members := trust.NewMembership(seal.NewSettings([]string{"group"}, seal.Strict, locktest.DefaultPrefix, time.Second))
+	n := trust.NewState(members, trust.Config{Kind: trust.Sentinel})
+	a, b := trust.OldMaster{Addr: "a", ID: "1"}, trust.OldMaster{Addr: "b", ID: "2"}
+	n.RecordReplaced(a, b.ID)
+	n.BeginQueries(clock.Instant{})
+
+	n.RecordReplaced(b, a.ID)
+	n.RecordReplaced(a, b.ID)
+	n.EndQuery(a, true)
+
+	if stillInDoubt := n.BeginQueries(clock.Instant{Mono: time.Hour}); !slices.Contains(stillInDoubt, a) {
 		violation = "an answer from an earlier failover retired a master that may still grant locks"
 	}
 	return violation

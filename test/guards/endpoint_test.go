@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -115,9 +116,9 @@ func scenarioBystanderReplaces(t *testing.T) (violation string) {
 		p := locktest.NewPromotion(t)
 		awaitLock(t, p.A)
 		p.One.Lead(newBystander())
-		time.Sleep(2 * node.ConfirmationTTL)
+		time.Sleep(2 * trust.ConfirmationTTL)
 		// One attempt gives up the unconfirmed master, and a later one connects. The renewals may end before that.
-		_, err := p.A.Acquire(t.Context(), "z", redlock.WithWait(node.ConfirmationTTL))
+		_, err := p.A.Acquire(t.Context(), "z", redlock.WithWait(trust.ConfirmationTTL))
 		require.Error(t, err)
 		synctest.Wait()
 		if locktest.TimeToAcquire(t, p.B, "y") > time.Second {

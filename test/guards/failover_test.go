@@ -23,6 +23,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/mutant"
@@ -95,7 +96,7 @@ func scenarioNoLag(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		old, promoted := memnode.New("old", nil), memnode.New("promoted", nil)
 		over := func(n *memnode.Node) *redlock.Locker {
-			l, err := redlock.New([]redlock.Node{redlock.NodeOver(locktest.LaggingDialer{Dialer: n.Dialer(), By: node.DeposedFor})}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
+			l, err := redlock.New([]redlock.Node{redlock.NodeOver(locktest.LaggingDialer{Dialer: n.Dialer(), By: trust.DeposedFor})}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = l.Close() })
 			return l
@@ -121,7 +122,7 @@ func scenarioNoLag(t *testing.T) (violation string) {
 		if lease.Err() == nil {
 			violation = "two holders, one on each side of a cut through a group"
 		}
-		require.Equal(t, !mutant.Off("NoLag"), time.Since(start) > node.DeposedFor)
+		require.Equal(t, !mutant.Off("NoLag"), time.Since(start) > trust.DeposedFor)
 	})
 	return violation
 }
@@ -216,7 +217,7 @@ func (c *cutOff) promote(i, of int, epoch int64) {
 // double lets b try until it leaves the old master, and says whether it got what a has.
 func (c *cutOff) double(t *testing.T) (double bool) {
 	t.Helper()
-	for began := time.Now(); time.Since(began) < node.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < trust.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
 		second, err := c.b.TryAcquire(t.Context(), "x")
 		if err != nil {
 			continue
@@ -489,7 +490,7 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 		here.Names(1, 2)
 		there.Cut(1, 2)
 
-		for began := time.Now(); time.Since(began) < node.ConfirmationTTL; time.Sleep(100 * time.Millisecond) {
+		for began := time.Now(); time.Since(began) < trust.ConfirmationTTL; time.Sleep(100 * time.Millisecond) {
 			second, err := b.TryAcquire(t.Context(), "x")
 			if err != nil {
 				continue
@@ -516,7 +517,7 @@ func scenarioOldTerm(t *testing.T) (violation string) {
 		if violation = locktest.FindSecondHolder(t, locktest.OverGroup(t, back), held); violation != "" {
 			return
 		}
-		time.Sleep(seal.Quarantine(time.Second) + node.DeposedFor + time.Second)
+		time.Sleep(seal.Quarantine(time.Second) + trust.DeposedFor + time.Second)
 		lease, err := locktest.OverGroup(t, back).TryAcquire(t.Context(), "x")
 		require.NoError(t, err, "after a quarantine it votes")
 		require.NoError(t, lease.Release(t.Context()))
@@ -576,7 +577,7 @@ func scenarioNamedAnew(t *testing.T) (violation string) {
 				return
 			}
 
-			time.Sleep(seal.Quarantine(time.Second) + node.DeposedFor)
+			time.Sleep(seal.Quarantine(time.Second) + trust.DeposedFor)
 			lease, err := l.TryAcquire(t.Context(), "x")
 			require.NoError(t, err, "and no process needs a restart")
 			require.NoError(t, lease.Release(t.Context()))

@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -42,7 +43,8 @@ func scenarioWonLate(t *testing.T) string {
 func scenarioLateExtend(t *testing.T) string {
 	h := &protocol.State{Rules: locktest.Rules(), TTL: time.Second, Nodes: make([]protocol.Node, 3), Round: vote.NewRound(locktest.Rules(), 3, nil)}
 	for i := range h.Nodes {
-		h.RecordVote(i, &node.Answer{Vote: vote.Granted})
+		grant := locktest.Grant()
+		h.RecordVote(i, &grant)
 	}
 	require.True(t, h.Win(clock.Moment{}))
 	sent := clock.Moment{Instant: locktest.Instant(900*time.Millisecond, 0, 0)}
@@ -137,11 +139,15 @@ func scenarioSealEarly(t *testing.T) string {
 }
 
 func scenarioSameServer(_ *testing.T) string {
-	w := node.NewDeployment([]string{"redis1", "localhost"}, seal.Strict, locktest.DefaultPrefix, time.Second)
-	if w.RecordRunID(0, "run-1") == nil && w.RecordRunID(1, "run-1") == nil {
-		return "one server was taken for two"
+	members := trust.NewMembership(seal.NewSettings([]string{"redis1", "localhost"}, seal.Strict, locktest.DefaultPrefix, time.Second))
+	hello := &backend.Reply{Code: backend.OK, Master: true, Replid: "id", Facts: &backend.Facts{RunID: "run-1"}}
+
+	for i := range 2 {
+		if trust.NewState(members, trust.Config{Index: i}).HelloError(hello) != nil {
+			return ""
+		}
 	}
-	return ""
+	return "one server was taken for two"
 }
 
 func scenarioEvicting(t *testing.T) (violation string) {

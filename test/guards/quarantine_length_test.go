@@ -10,7 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -25,7 +25,7 @@ const (
 )
 
 func scenarioRestartedServer(t *testing.T) string {
-	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		return s.client(s.a, 1)
@@ -33,7 +33,7 @@ func scenarioRestartedServer(t *testing.T) string {
 }
 
 func scenarioReplicaMeanwhile(t *testing.T) string {
-	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.a.Restore(s.early)
 		return s.client(s.a, 1)
@@ -41,7 +41,7 @@ func scenarioReplicaMeanwhile(t *testing.T) string {
 }
 
 func scenarioRestartBehindProxy(t *testing.T) string {
-	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
 		rival := locktest.Through(s.t, s.servers[:1], func(_ int, calls []backend.Call, replies []backend.Reply, _ locktest.Run) error {
 			return s.a.Exec(s.a.NewSession(), calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
@@ -53,7 +53,7 @@ func scenarioRestartBehindProxy(t *testing.T) string {
 }
 
 func scenarioPolicySetRight(t *testing.T) string {
-	return playPause(t, node.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
 		s.a.SetMaxMemory(0, "noeviction")
@@ -64,7 +64,7 @@ func scenarioPolicySetRight(t *testing.T) string {
 // An eviction is no reason to wait for an old master, and none to stop waiting for one.
 
 func scenarioOlderClientSeals(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.evicts(s.a, "other")
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.a.Snapshot())
@@ -77,7 +77,7 @@ func scenarioOlderClientSeals(t *testing.T) string {
 }
 
 func scenarioEvictedAndBack(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.a.SetMaxMemory(1<<20, "allkeys-lru")
@@ -92,7 +92,7 @@ func scenarioEvictedAndBack(t *testing.T) string {
 }
 
 func scenarioEvictedAndNamedAnew(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.evicts(s.a, "other")
@@ -103,7 +103,7 @@ func scenarioEvictedAndNamedAnew(t *testing.T) string {
 }
 
 func scenarioEvictedQuarantine(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.tries(s.client(s.c, 2))
@@ -115,7 +115,7 @@ func scenarioEvictedQuarantine(t *testing.T) string {
 // The master whose seal was copied is not the only one to wait for.
 
 func scenarioTookOverFromAnother(t *testing.T) string {
-	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Endpoint, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		unsealed := s.b.Snapshot()
 		s.goesOn(s.b, 2)
@@ -125,7 +125,7 @@ func scenarioTookOverFromAnother(t *testing.T) string {
 }
 
 func scenarioHeirFromSnapshot(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.a.Demote()
 		s.c.TakeOver(s.early)
 		s.grants(s.c, 2)
@@ -137,7 +137,7 @@ func scenarioHeirFromSnapshot(t *testing.T) string {
 }
 
 func scenarioFailoverInQuarantine(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		s.tries(s.client(s.a, 1))
@@ -147,7 +147,7 @@ func scenarioFailoverInQuarantine(t *testing.T) string {
 }
 
 func scenarioLongerLeases(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		long := s.client(s.a, 1, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
 		require.NoError(s.t, long.Reseal(s.t.Context()))
 		s.holds(long, redlock.WithoutRenewal())
@@ -156,14 +156,14 @@ func scenarioLongerLeases(t *testing.T) string {
 		s.tries(rival)
 		s.handsOver(s.early)
 		s.sentinels.Names(2, 2).Now()
-		time.Sleep(node.ConfirmationTTL)
+		time.Sleep(trust.ConfirmationTTL)
 		_, _ = rival.Inspect(s.t.Context(), "x") // an acquire is not sent to a node that abstains
 		return rival
 	})
 }
 
 func scenarioTwoFailovers(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
 		s.handsOver(s.early)
@@ -172,7 +172,7 @@ func scenarioTwoFailovers(t *testing.T) string {
 }
 
 func scenarioMasterBetween(t *testing.T) string {
-	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.handsOver(s.early)
@@ -185,7 +185,7 @@ func scenarioMasterBetween(t *testing.T) string {
 
 // scenarioStrangerAnswersInquiry is scenarioMasterBetween, where the address of that master leads to a replica.
 func scenarioStrangerAnswersInquiry(t *testing.T) string {
-	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
 		s.handsOver(s.early)
@@ -200,7 +200,7 @@ func scenarioStrangerAnswersInquiry(t *testing.T) string {
 }
 
 func scenarioReplicaBetween(t *testing.T) string {
-	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListReplica(0, 2)
 		s.members.ListReplica(1, 2)
@@ -209,7 +209,7 @@ func scenarioReplicaBetween(t *testing.T) string {
 }
 
 func scenarioRestartedBetween(t *testing.T) string {
-	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Bucket, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.grants(s.b, 2)
 		s.b.Forget()
@@ -223,7 +223,7 @@ func scenarioRestartedBetween(t *testing.T) string {
 }
 
 func scenarioStrayReplica(t *testing.T) string {
-	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()
 		s.members.ListDeposed(0, 1)
 		s.members.ListReplica(1, 0)
@@ -234,7 +234,7 @@ func scenarioStrayReplica(t *testing.T) string {
 // The old master has not stood down.
 
 func scenarioAnotherReplica(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.follows(s.b)
@@ -243,7 +243,7 @@ func scenarioAnotherReplica(t *testing.T) string {
 }
 
 func scenarioStillMaster(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.b.Follow(s.c, locktest.FakeAddr(0)) // it announces the old master's address
@@ -254,7 +254,7 @@ func scenarioStillMaster(t *testing.T) string {
 // It has, and the new master lacks a lease all the same.
 
 func scenarioOwnHistory(t *testing.T) string {
-	return playPause(t, node.Endpoint, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Endpoint, func(s *shard) *redlock.Locker {
 		s.a.TakeOver(s.early)
 		s.grants(s.a, 2)
 		s.a.Demote()
@@ -265,7 +265,7 @@ func scenarioOwnHistory(t *testing.T) string {
 }
 
 func scenarioLaggingHeir(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.early)
 		return s.client(s.c, 2)
@@ -273,7 +273,7 @@ func scenarioLaggingHeir(t *testing.T) string {
 }
 
 func scenarioFreedBacklog(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.c.TakeOver(s.early)
 		s.tries(s.client(s.c, 2))
@@ -284,7 +284,7 @@ func scenarioFreedBacklog(t *testing.T) string {
 }
 
 func scenarioOldEvicted(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
 		s.handsOver(s.a.Snapshot())
@@ -293,7 +293,7 @@ func scenarioOldEvicted(t *testing.T) string {
 }
 
 func scenarioHeirEvicted(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.handsOver(s.a.Snapshot())
 		s.evicts(s.c, lockKey)
@@ -302,7 +302,7 @@ func scenarioHeirEvicted(t *testing.T) string {
 }
 
 func scenarioHeirAhead(t *testing.T) string {
-	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.c.StepClock(time.Second / 2)
 		s.grants(s.a, 1)
 		s.handsOver(s.a.Snapshot())
@@ -312,7 +312,7 @@ func scenarioHeirAhead(t *testing.T) string {
 
 // playPause begins with one vote, whose master a is sealed. The rival that play returns tries for as long as the clients
 // of an old master stay with it.
-func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) (violation string) {
+func playPause(t *testing.T, kind trust.Kind, play func(*shard) *redlock.Locker) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		s := &shard{t: t, kind: kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
@@ -325,7 +325,7 @@ func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) 
 		rival := play(s)
 		require.NoError(t, s.held.Err(), "the lease has ended before its rival came")
 
-		for began := time.Now(); s.held.Err() == nil && time.Since(began) < node.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
+		for began := time.Now(); s.held.Err() == nil && time.Since(began) < trust.ConfirmationTTL; time.Sleep(50 * time.Millisecond) {
 			if _, err := rival.TryAcquire(t.Context(), "x"); err == nil && s.held.Err() == nil {
 				violation = "two holders"
 				return
@@ -338,7 +338,7 @@ func playPause(t *testing.T, kind node.Kind, play func(*shard) *redlock.Locker) 
 // shard is the servers of one vote.
 type shard struct {
 	t       *testing.T
-	kind    node.Kind
+	kind    trust.Kind
 	servers []*memnode.Node
 	a, b, c *memnode.Node
 	early   memnode.Snapshot // of a, before it has granted x
@@ -361,20 +361,20 @@ func (s *shard) beginningOf(epoch int64) time.Time {
 func (s *shard) client(master *memnode.Node, epoch int64, opts ...redlock.Option) *redlock.Locker {
 	at, opts := slices.Index(s.servers, master), append(opts, locktest.NoLog)
 	switch s.kind {
-	case node.Sentinel:
+	case trust.Sentinel:
 		s.sentinels = locktest.NewFakeGroup(s.servers).Names(at, epoch)
 		if epoch > 1 {
 			s.sentinels.Since(s.beginningOf(epoch))
 		}
 		return locktest.OverGroup(s.t, s.sentinels, opts...)
-	case node.Endpoint:
+	case trust.Endpoint:
 		return locktest.OverEndpoint(s.t, openEndpoint{master.Dialer(), s.servers}, opts...)
-	case node.Bucket:
+	case trust.Bucket:
 		s.members = locktest.NewFakeCluster(len(s.servers), 1)
 		s.members.Mems = s.servers
 		s.members.Give(s.members.Those(0), at, epoch)
 		return locktest.OverFake(s.t, s.members.Votes(1, at), opts...)
-	case node.Plain:
+	case trust.Plain:
 	}
 	return locktest.OverFake(s.t, []redlock.Node{redlock.NodeOver(master.Dialer())}, opts...)
 }

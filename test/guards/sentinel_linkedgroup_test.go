@@ -13,8 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -94,7 +95,7 @@ func violationBesideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *senti
 		}
 
 		wire.haveMet.Store(true)
-		for range 2 * node.DeposedFor / time.Second {
+		for range 2 * trust.DeposedFor / time.Second {
 			time.Sleep(time.Second)
 			_, err = rival.TryAcquire(t.Context(), "x")
 			if err == nil && held.Err() == nil {
@@ -151,8 +152,8 @@ func TestLinkedGroup_IsNotFollowedByAFailoverClientInAnOutage(t *testing.T) {
 		require.NoError(t, l.Init(t.Context()))
 
 		wire.areDown.Store(true)
-		time.Sleep(node.DeposedFor)
-		_, err := l.TryAcquire(t.Context(), "x", redlock.WithQuorumWait(node.LeaveInDoubtAfter))
+		time.Sleep(trust.DeposedFor)
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithQuorumWait(locate.LeaveInDoubtAfter))
 
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Empty(t, mems[1].Keys())

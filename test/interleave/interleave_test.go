@@ -34,6 +34,7 @@ var instrumented = []string{
 	".", "internal/core/nodeset", "internal/core/sentinel", "internal/core/cluster", "internal/core/node", "internal/core/clock", "internal/core/waiters",
 	"internal/core/schedule", "internal/core/events", "internal/core/token", "internal/core/fencing", "internal/core/marker", "internal/core/inspect",
 	"internal/core/hedge", "internal/core/usercode", "internal/core/admin/check", "internal/core/admin/change", "internal/core/protocol",
+	"internal/core/trust", "internal/core/locate",
 }
 
 // buildPlayer builds the program that plays schedules, on top of the overlay base if that is not empty.

@@ -32,7 +32,7 @@ import (
 
 var probingLockers = flag.Int("lockers", 0, "measure what the probes of this many Lockers cost a server")
 
-// With -v this prints a table of docs/design/failovers.md.
+// With -v this prints a table of docs/design/addresses.md.
 func TestProbeCost(t *testing.T) {
 	if *probingLockers == 0 {
 		t.Skip("a measurement: run it with -lockers 1000")

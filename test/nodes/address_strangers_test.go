@@ -14,9 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -65,7 +67,7 @@ func (h *alertedHost) timeToLock(t *testing.T) time.Duration {
 	t.Helper()
 	began := time.Now()
 	for err := h.tryOnce(t); err != nil; err = h.tryOnce(t) {
-		require.Less(t, time.Since(began), 2*node.LeaveInDoubtAfter, "%v", err)
+		require.Less(t, time.Since(began), 2*locate.LeaveInDoubtAfter, "%v", err)
 		time.Sleep(time.Second)
 	}
 	return time.Since(began)
@@ -170,8 +172,8 @@ func TestClusterWithBestEffort_RedialsAMemberThatRedirects(t *testing.T) {
 		require.ErrorContains(t, h.Health(t.Context()).Nodes[2].Err, "the slot has another owner now")
 
 		network.Lead(locktest.FakeAddr(2), f, 2)
-		time.Sleep(node.ConfirmationTTL)
-		h.requireLocksFor(t, node.ConfirmationTTL)
+		time.Sleep(trust.ConfirmationTTL)
+		h.requireLocksFor(t, trust.ConfirmationTTL)
 	})
 }
 
@@ -236,7 +238,7 @@ func TestClusterStranger_GetsNoWriteInAnyMode(t *testing.T) {
 				require.Empty(t, other.Mems[0].Keys())
 
 				network.Lead(locktest.FakeAddr(2), ours, 2)
-				h.requireLocksFor(t, node.ConfirmationTTL)
+				h.requireLocksFor(t, trust.ConfirmationTTL)
 			})
 		})
 	}
@@ -265,9 +267,9 @@ func TestClusterCreatedAnew_IsFollowed(t *testing.T) {
 	}{
 		"at the same addresses":               {masters: 3, seeds: []string{seedName, deadSeed}},
 		"a lone server with a new ID":         {masters: 1, seeds: []string{locktest.FakeAddr(0)}},
-		"at other addresses":                  {masters: 3, network: 1, seeds: []string{seedName}, after: node.LeaveAfter},
-		"by half of the configured addresses": {masters: 3, network: 1, seeds: []string{seedName, deadSeed}, after: node.LeaveInDoubtAfter},
-		"while an old master runs on":         {masters: 3, network: 1, survivors: 1, seeds: []string{seedName}, after: node.LeaveInDoubtAfter},
+		"at other addresses":                  {masters: 3, network: 1, seeds: []string{seedName}, after: locate.LeaveAfter},
+		"by half of the configured addresses": {masters: 3, network: 1, seeds: []string{seedName, deadSeed}, after: locate.LeaveInDoubtAfter},
+		"while an old master runs on":         {masters: 3, network: 1, survivors: 1, seeds: []string{seedName}, after: locate.LeaveInDoubtAfter},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -275,7 +277,7 @@ func TestClusterCreatedAnew_IsFollowed(t *testing.T) {
 				network := behindSeedName(old)
 				sealNew(t, network.Votes(3, c.seeds...))
 				h := newAlertedHost(t, network.Votes(3, c.seeds...))
-				h.requireLocksFor(t, node.ConfirmationTTL)
+				h.requireLocksFor(t, trust.ConfirmationTTL)
 
 				network.Lead(seedName, anew, 0)
 				for i := range anew.Mems {
@@ -308,7 +310,7 @@ func TestClusterWithoutAMajority_IsLeftWhenItsNameHasMoved(t *testing.T) {
 		old.Mems[1].Kill()
 		old.Mems[2].Kill()
 		network.Lead(locktest.FakeAddr(0), anew, 0)
-		require.LessOrEqual(t, h.timeToLock(t), nodeset.ListsEvery+node.LeaveAfter)
+		require.LessOrEqual(t, h.timeToLock(t), nodeset.ListsEvery+locate.LeaveAfter)
 	})
 }
 
@@ -320,7 +322,7 @@ func TestClusterName_WarnsOnlyOfAnotherDeployment(t *testing.T) {
 				network := behindSeedName(ours, other)
 				sealNew(t, ours.Votes(3))
 				h := newAlertedHost(t, network.Votes(3, seedName))
-				h.requireLocksFor(t, node.ConfirmationTTL)
+				h.requireLocksFor(t, trust.ConfirmationTTL)
 
 				switch target {
 				case "another Cluster":
@@ -383,9 +385,9 @@ func TestSentinelName_LeadsToOtherSentinels(t *testing.T) {
 		},
 		"that are a majority: they are not followed": func(t *testing.T, g *locktest.FakeGroup, h *alertedHost) {
 			g.LeadTo("other", otherMaster, 0, 1)
-			time.Sleep(node.DeposedFor)
+			time.Sleep(trust.DeposedFor)
 
-			_, err := h.Acquire(t.Context(), "x", redlock.WithQuorumWait(2*node.LeaveInDoubtAfter), redlock.WithWait(2*node.LeaveInDoubtAfter))
+			_, err := h.Acquire(t.Context(), "x", redlock.WithQuorumWait(2*locate.LeaveInDoubtAfter), redlock.WithWait(2*locate.LeaveInDoubtAfter))
 			require.ErrorContains(t, err, "another group's sentinel")
 			require.Empty(t, g.Mems[otherMaster].Keys())
 			require.Contains(t, h.Said(), strangerWarning)
@@ -393,7 +395,7 @@ func TestSentinelName_LeadsToOtherSentinels(t *testing.T) {
 		"that have replaced all: they are followed": func(t *testing.T, g *locktest.FakeGroup, h *alertedHost) {
 			g.LeadTo("new", otherMaster, 0, 1, 2)
 			g.Mems[ourMaster].Kill()
-			require.LessOrEqual(t, h.timeToLock(t), node.LeaveAfter+longQuarantine)
+			require.LessOrEqual(t, h.timeToLock(t), locate.LeaveAfter+longQuarantine)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

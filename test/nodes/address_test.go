@@ -10,9 +10,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -126,9 +126,9 @@ func TestUndeclaredAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
 		for range 3 {
 			p.FailOver()
 			p.Old.Follow(p.Heir, "old:6379")
-			quarantine := seal.Quarantine(locktest.NodesOf(p.A).MaxTTL) + node.DeposedFor
+			quarantine := seal.Quarantine(locktest.NodesOf(p.A).MaxTTL) + trust.DeposedFor
 			require.InDelta(t, quarantine.Seconds(), locktest.TimeToAcquire(t, p.B, "y").Seconds(), 1)
-			time.Sleep(node.DeposedFor)
+			time.Sleep(trust.DeposedFor)
 			require.NoError(t, held.Err())
 			p.Old, p.Heir = p.Heir, p.Old
 		}

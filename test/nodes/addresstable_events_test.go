@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/pods"
 )
 
@@ -14,7 +15,7 @@ import (
 
 const (
 	severalLookups = 3 * node.ConfirmEvery
-	staleFor       = 2 * node.ConfirmationTTL // no confirmation from before the event outlasts it
+	staleFor       = 2 * trust.ConfirmationTTL // no confirmation from before the event outlasts it
 )
 
 // A Cluster's member without cluster-announce-ip goes on showing its old address for itself. It is the only configured

@@ -20,6 +20,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -254,7 +255,7 @@ func TestRefusedDials_StopOnlyAnEndpoint(t *testing.T) {
 		d.each(func(m *memnode.Node) { m.RefuseNew(true) })
 		time.Sleep(time.Hour)
 
-		if locktest.NodesOf(l).Voters[0].Config().Kind == node.Endpoint {
+		if locktest.NodesOf(l).Voters[0].Config().Kind == trust.Endpoint {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			return
@@ -442,7 +443,7 @@ func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
 			lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 			require.NoError(t, err)
 
-			time.Sleep(node.ConfirmationTTL + time.Second)
+			time.Sleep(trust.ConfirmationTTL + time.Second)
 			mems[2].Delay(10 * time.Millisecond)
 			require.NoError(t, lease.Release(t.Context()))
 			synctest.Wait()

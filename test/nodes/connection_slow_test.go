@@ -13,7 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -336,7 +336,7 @@ func TestASlowNodeIsDownOnceAndGetsNoAcquires(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 
-		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != node.Endpoint {
+		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != trust.Endpoint {
 			require.LessOrEqual(t, after-before, 10, "one try for a quicker connection in 2 s")
 		}
 		require.EqualValues(t, len(d.nodes()), downs.Load())

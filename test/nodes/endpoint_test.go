@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -35,7 +36,7 @@ func TestEndpointFailsOver(t *testing.T) {
 		p.One.Lead(p.Heir)
 		p.Two.Lead(p.Heir)
 		p.Old.Kill()
-		q := seal.Quarantine(time.Second) + node.DeposedFor
+		q := seal.Quarantine(time.Second) + trust.DeposedFor
 		require.InDelta(t, q.Seconds(), locktest.TimeToAcquire(t, p.A, "x").Seconds(), 1)
 		require.Less(t, locktest.TimeToAcquire(t, p.B, "x"), time.Second)
 		p.Heir.Kill()
@@ -64,7 +65,7 @@ func TestEndpointLeavesTheOldMaster(t *testing.T) {
 
 				start := time.Now()
 				<-held.Context().Done()
-				require.Less(t, time.Since(start), node.DeposedFor)
+				require.Less(t, time.Since(start), trust.DeposedFor)
 				require.ErrorIs(t, held.Err(), redlock.ErrLost)
 				locktest.TimeToAcquire(t, p.B, "x")
 			})
@@ -133,7 +134,7 @@ func TestEndpointBesideClientsThatListAMaster(t *testing.T) {
 		p.One.Lead(p.Heir)
 		p.Two.Lead(p.Heir)
 		p.Old.Kill()
-		q := seal.Quarantine(time.Second) + node.DeposedFor
+		q := seal.Quarantine(time.Second) + trust.DeposedFor
 		for range 3 {
 			_, _ = plain.TryAcquire(t.Context(), "y") // seals first
 			require.InDelta(t, q.Seconds(), locktest.TimeToAcquire(t, p.A, "x").Seconds(), 1)
@@ -238,10 +239,10 @@ func TestEndpoint_PartitionMakesNoSecondHolder(t *testing.T) {
 	require.NoError(t, redistest.Admin(t, replica).Do(t.Context(), "replicaof", "no", "one").Err())
 	there.lead(replica)
 	promotion := l.now()
-	require.Eventually(t, func() bool { return l.grants("new side ", promotion+node.DeposedFor) > 20 }, 30*time.Second, 10*time.Millisecond)
-	without := l.firstGrant("new side ", promotion+node.DeposedFor) - promotion
+	require.Eventually(t, func() bool { return l.grants("new side ", promotion+trust.DeposedFor) > 20 }, 30*time.Second, 10*time.Millisecond)
+	without := l.firstGrant("new side ", promotion+trust.DeposedFor) - promotion
 	t.Logf("grants by the old side after the cut: %d; the new side has locks %v after it", l.grants("old side ", promotion), without)
-	require.Less(t, without, seal.Quarantine(time.Second)+node.DeposedFor+3*time.Second)
+	require.Less(t, without, seal.Quarantine(time.Second)+trust.DeposedFor+3*time.Second)
 	l.stop()
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -43,7 +44,7 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		var nodes []redlock.Node
 		for _, m := range mems {
-			nodes = append(nodes, redlock.NodeOver(locktest.LaggingDialer{Dialer: m.Dialer(), By: node.DeposedFor}))
+			nodes = append(nodes, redlock.NodeOver(locktest.LaggingDialer{Dialer: m.Dialer(), By: trust.DeposedFor}))
 		}
 		l, err := redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 		require.NoError(t, err)
@@ -57,13 +58,13 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		time.Sleep(time.Second)
 		_, ttl, ok := mems[0].Get("redlock:quarantine:lock:")
 		require.True(t, ok)
-		require.InDelta(t, (seal.Quarantine(time.Second) + node.DeposedFor - time.Second).Seconds(), ttl.Seconds(), 0.1)
+		require.InDelta(t, (seal.Quarantine(time.Second) + trust.DeposedFor - time.Second).Seconds(), ttl.Seconds(), 0.1)
 
 		// So does a server that Reseal closes.
 		require.NoError(t, l.Reseal(t.Context()))
 		_, ttl, ok = mems[1].Get("redlock:quarantine:lock:")
 		require.True(t, ok)
-		require.Equal(t, seal.Quarantine(time.Second)+node.DeposedFor, ttl)
+		require.Equal(t, seal.Quarantine(time.Second)+trust.DeposedFor, ttl)
 
 		// The lock is refused until that quarantine ends.
 		time.Sleep(ttl - time.Millisecond)
@@ -95,7 +96,7 @@ func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
 
 			time.Sleep(2 * time.Second)
 			group.Names(1, 2).Now()
-			time.Sleep(seal.Quarantine(ttl) + node.DeposedFor + ttl)
+			time.Sleep(seal.Quarantine(ttl) + trust.DeposedFor + ttl)
 			require.NoError(t, held.Release(t.Context()), "failover after %v", age)
 			require.NoError(t, unreplicated.Release(t.Context()))
 		})

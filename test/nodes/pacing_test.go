@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -52,7 +53,7 @@ func TestPacing_ACallerOfOnceASecondOrLessFindsItsServerAtOnce(t *testing.T) {
 				}
 
 				// A failed lookup stands for LookupTTL, so the server is back a little earlier than that.
-				const ahead = node.LookupTTL + 10*time.Millisecond
+				const ahead = locate.LookupTTL + 10*time.Millisecond
 				time.Sleep(every - ahead)
 				d.each(acceptConnections)
 				time.Sleep(ahead)

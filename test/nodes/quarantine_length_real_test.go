@@ -14,8 +14,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
@@ -87,7 +88,7 @@ func (s *realShard) evict() {
 	})
 	require.NoError(s.t, err)
 	s.await(s.master, "evicted_keys", "1")
-	s.pauses("an eviction", shortPause, shortPause+node.DeposedFor)
+	s.pauses("an eviction", shortPause, shortPause+trust.DeposedFor)
 }
 
 // endpointPair is an endpoint before a master and its replica.
@@ -168,7 +169,7 @@ func realStandDown(t *testing.T) {
 	host, port, _ := strings.Cut(s.replica.Options().Addr, ":")
 	require.NoError(t, s.master.Do(t.Context(), "replicaof", host, port).Err())
 	moveOn()
-	s.pauses("a failover that lost a write", shortPause, shortPause+node.DeposedFor)
+	s.pauses("a failover that lost a write", shortPause, shortPause+trust.DeposedFor)
 }
 
 func realSentinelDays(t *testing.T) {
@@ -179,7 +180,7 @@ func realSentinelDays(t *testing.T) {
 	require.NoError(t, g.Settled(t.Context()))
 	s := newRealShard(t, []redlock.Node{locktest.GroupNode(g)}, g.Master, g.Replicas[0])
 	s.evict()
-	if version := infoOf(s.master, "valkey_version"); version == "" || !node.AtLeast(version, 9) {
+	if version := infoOf(s.master, "valkey_version"); version == "" || !backend.AtLeast(version, 9) {
 		return // no other server has a coordinated failover
 	}
 	require.NoError(t, redistest.Admin(t, g.Sentinels[0]).Do(t.Context(), "sentinel", "failover", g.Name, "coordinated").Err())

@@ -10,8 +10,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -87,7 +88,7 @@ func holdThrough(t *testing.T, l *redlock.Locker) (requireHeld func()) {
 	time.Sleep(time.Second)
 	return func() {
 		t.Helper()
-		time.Sleep(shortPause + node.DeposedFor)
+		time.Sleep(shortPause + trust.DeposedFor)
 		require.NoError(t, held.Err())
 		require.NoError(t, held.Release(t.Context()))
 	}
@@ -308,7 +309,7 @@ func TestQuarantine_CountsFromWhenTheOldMasterSteppedDown(t *testing.T) {
 		s.old.Put("lost", "1", 0)
 		s.old.Reset()
 		s.name()
-		time.Sleep(2 * node.LookupTTL) // until then a look-up of before may lead to the old master, which still grants
+		time.Sleep(2 * locate.LookupTTL) // until then a look-up of before may lead to the old master, which still grants
 
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()

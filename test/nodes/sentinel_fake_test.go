@@ -20,8 +20,10 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -35,12 +37,12 @@ func TestSentinelSwitchWhileALaneConnects(t *testing.T) {
 		var l *redlock.Locker
 		_, held := locktest.TwoMasters(t, func(mems []*memnode.Node) {
 			f := locktest.NewFakeGroup(mems).Names(0, 1)
-			f.Slow = 3 * node.LookupTTL
+			f.Slow = 3 * locate.LookupTTL
 			l = locktest.OverGroup(t, f)
 			go func() { _, _ = l.TryAcquire(t.Context(), "warm") }()
 			time.Sleep(f.Slow / 2)
 			f.Names(1, 2)
-			time.Sleep(node.LookupTTL)
+			time.Sleep(locate.LookupTTL)
 			subscription, err := locktest.NodesOf(l).Voters[0].Dialer().(backend.Listener).Listen(t.Context(), "c", time.Second)
 			require.NoError(t, err)
 			subscription.Close()
@@ -540,7 +542,7 @@ func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		f.Now() // and then the others
 		for range 2 {
-			time.Sleep(2 * node.ConfirmationTTL)
+			time.Sleep(2 * trust.ConfirmationTTL)
 			lease, err := l.TryAcquire(t.Context(), "x")
 			require.NoError(t, err)
 			require.NoError(t, lease.Release(t.Context()))

@@ -217,16 +217,17 @@ func impure(t *testing.T, name string, src any, allowed []string) []string {
 
 var clockReadings = map[string][]string{
 	"time":  {"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"},
-	"clock": {"Read", "Quick", "System"},
+	"clock": {"Read", "Quick", "System", "After", "AfterFunc"},
 }
 
 // pureFiles has what each may import.
 var pureFiles = map[string][]string{
 	"quorum.go":                   {"vote", "diag", "github.com/hashicorp/go-multierror"},
 	"clock.go":                    nil,
-	"internal/core/vote/*.go":     {"backend"},
+	"internal/core/vote/*.go":     nil,
+	"internal/core/trust/*.go":    {"backend", "clock", "diag", "errtype", "seal", "token", "vote"},
 	"internal/core/holders/*.go":  {"backend", "clock", "diag", "token"},
-	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "holders"},
+	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "holders", "trust"},
 }
 
 // The files of pureFiles use no goroutine, channel or clock. They import neither net nor os, and beside the standard
@@ -257,8 +258,8 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module. The operators' code is last, so locking never depends on it.
 var layers = []string{
-	"errtype", "fips", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
-	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
+	"errtype", "fips", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "trust", "holders", "fencing", "protocol",
+	"hedge", "usercode", "config", "schedule", "redisconn", "node", "locate", "sentinel", "cluster", "events",
 	"nodeset", "inspect", "marker", "waiters",
 	"admin/check", "admin/change/carry", "admin/change",
 }
@@ -306,7 +307,7 @@ func TestImportsRunDownRejectsBadInput(t *testing.T) {
 // withoutIO are the packages that protocol may reach. Each has those of its imports that could do I/O, and what it
 // takes from them.
 var withoutIO = map[string][]string{
-	"errtype": nil, "fips": nil, "protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil, "scripts": nil,
+	"errtype": nil, "fips": nil, "protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "trust": nil, "vote": nil, "backend": nil, "scripts": nil,
 	"clock": {"golang.org/x/sys/unix"},                           // the boot clock, which TestPureFiles keeps protocol from reading
 	"diag":  {"net", "os", "github.com/hashicorp/go-multierror"}, // error types
 	"token": {"github.com/google/uuid"},                          // the format of a token

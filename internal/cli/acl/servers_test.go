@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/cli"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -70,7 +70,7 @@ func (s server) info(t *testing.T, field string) string {
 
 func (s server) isFrom62(t *testing.T) bool {
 	t.Helper()
-	return node.AtLeast(s.info(t, "redis_version"), 6, 2)
+	return backend.AtLeast(s.info(t, "redis_version"), 6, 2)
 }
 
 // versions returns the values of --server-version that name the server.
@@ -330,7 +330,7 @@ func TestACLAdviceFixesAnExistingUser_OnRedis(t *testing.T) {
 			{"~app:* +hello +@read +@write", "app:", "strict"},
 			{"~* +@all -@sortedset", "app:", "cache-mode"},
 		}
-		if valkey := top.info(t, "valkey_version"); valkey != "" && node.AtLeast(valkey, 9, 1) {
+		if valkey := top.info(t, "valkey_version"); valkey != "" && backend.AtLeast(valkey, 9, 1) {
 			cases[0].rights += " db=7"
 		}
 

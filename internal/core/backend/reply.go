@@ -1,6 +1,9 @@
 package backend
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Code is the outcome of a call.
 type Code uint8
@@ -105,3 +108,17 @@ type Facts struct {
 
 // RequiresReplicas reports whether INFO shows that min-replicas-to-write is set.
 func (f *Facts) RequiresReplicas() bool { return f.GoodReplicas >= 0 }
+
+// Evicts reports whether the server is configured to evict keys.
+func (f *Facts) Evicts() bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
+
+// EvictsAnyKey reports whether the server is configured to evict keys that have no TTL, such as the ledger and the seal.
+func (f *Facts) EvictsAnyKey() bool {
+	return f.Evicts() && !strings.HasPrefix(f.Policy, "volatile-")
+}
+
+// HasFacts reports whether r is a successful reply that describes the server.
+func (r *Reply) HasFacts() bool { return r.Code == OK && r.Facts != nil }
+
+// NoticeableStep is the least step back of a server's clock that an operator is told about.
+const NoticeableStep = time.Second

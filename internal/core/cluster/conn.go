@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file gives the voter of each bucket what looks like a connection of its own.
@@ -42,10 +43,10 @@ func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	d.lastAsked.Store(nil)
 
 	// The voter needs the count of replicas and the previous owner to judge whether it has missed a failover.
-	v.RecordReplicas(d.owners.lastView().countReplicas(c.owner.ID))
-	v.ConfirmOwner(c.owner.Epoch, before.ID == c.owner.ID, c.asked)
+	replicas := d.owners.lastView().countReplicas(c.owner.ID)
+	v.ConfirmOwner(trust.Owner{Epoch: c.owner.Epoch, Replicas: replicas, IsSame: before.ID == c.owner.ID}, c.asked)
 	if before.ID != "" && before.ID != c.owner.ID {
-		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
+		v.RecordReplaced(trust.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
 	}
 
 	d.owners.attach(c)

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // bucketDialer connects one bucket's voter to the bucket's owner. As the voter's [node.Follower] it also tells whether
@@ -29,7 +30,7 @@ type bucketDialer struct {
 
 func (d *bucketDialer) Node() string       { return d.name }
 func (d *bucketDialer) DB() int            { return 0 }
-func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
+func (d *bucketDialer) Lag() time.Duration { return trust.DeposedFor }
 
 // Dial finds the bucket's master, and returns a handle on the shared connection to it. While that master fails, one
 // bucket tries it for all (outage.go).
@@ -132,7 +133,7 @@ func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
 
 // HasSteppedDown queries an old owner of the bucket directly, and reports whether it has given up the bucket. The voter asks
 // after a change of owner: during the quarantine, a renewal counts only if no old owner can still grant the lock.
-func (d *bucketDialer) HasSteppedDown(_ context.Context, old node.OldMaster, _ time.Duration) bool {
+func (d *bucketDialer) HasSteppedDown(_ context.Context, old trust.OldMaster, _ time.Duration) bool {
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)
 

@@ -35,7 +35,7 @@
 // (lookup.go), since a single one may be an old master that does not know yet that it was replaced. A mergedView merges the
 // replies; the higher config epoch wins. refresh then confirms the owner of each connected bucket, or drops the
 // bucket's connection if the owner has changed. A bucket votes only if its owner was confirmed within
-// [node.ConfirmationTTL].
+// [trust.ConfirmationTTL].
 //
 // A bucket asks for a lookup every [node.ConfirmEvery] while it sends calls. It also asks when it reconnects, as after
 // a MOVED or CLUSTERDOWN reply, unless a recent lookup already shows another owner. If it then reaches a new owner,

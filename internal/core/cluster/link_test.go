@@ -18,13 +18,13 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 const (
 	masterAddr = "10.0.0.1:7000"
 	// slowAnswer is longer than a look-up is fresh.
-	slowAnswer = 3 * node.LookupTTL
+	slowAnswer = 3 * locate.LookupTTL
 )
 
 // slowMaster is a Cluster of one master, which is slow to answer CLUSTER NODES. Its epoch counts how often it was asked.

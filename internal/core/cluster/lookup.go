@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file asks the Cluster's masters which of them owns each bucket. Owners.refresh acts on the result.
@@ -83,7 +83,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		}
 
 		// No majority has answered in time.
-		hasLeft := found.search.LeaveIfReplaced(node.Miss{Began: asked.Instant, Learned: last.workingAddrs(), IsLate: !poll.IsOver()})
+		hasLeft := found.search.LeaveIfReplaced(locate.Miss{Began: asked.Instant, Learned: last.workingAddrs(), IsLate: !poll.IsOver()})
 		if hasLeft {
 			return o.lookUp(ctx, o.Cluster.Addrs)
 		}

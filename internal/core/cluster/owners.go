@@ -11,7 +11,9 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // Owners is one Locker's run-time state for a Cluster: the owner of each bucket, the buckets' voters, and one
@@ -40,7 +42,7 @@ type Owners struct {
 
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 	routes    routes
-	home      node.Home
+	home      locate.Home
 	dials     atomic.Uint64 // number of finished dials of all members
 
 	mu      sync.Mutex
@@ -69,7 +71,7 @@ func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 // Join creates the voter for one vote of the Cluster, and the voters of its buckets. The buckets get consecutive seal
 // indexes, starting at c.SealIndex.
 func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
-	c.Kind = node.Bucket
+	c.Kind = trust.Bucket
 	c.ClusterVotes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
 	o.takesProxies = !c.Deployment.HasQuarantine()
@@ -140,7 +142,7 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 // A bucket that redials passes the owner that it dialed last as suspect, since that one may have been replaced.
 func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	// The margin leaves the bucket time for its next confirmation before this one expires.
-	if s := o.published.Load(); s != nil && clock.Quick(o.clock).LongestSince(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
+	if s := o.published.Load(); s != nil && clock.Quick(o.clock).LongestSince(s.asked.Instant) < trust.ConfirmationTTL-node.ConfirmEvery {
 		owner = s.Owners[k]
 		if owner != suspect && owner.ID != "" {
 			return owner, s.asked, nil
@@ -178,17 +180,17 @@ func (o *Owners) confirm(ctx context.Context, k int) error {
 }
 
 // canReuseLookup reports whether the last lookup serves a caller that arrived at calledAt: it has just ended, and either
-// failed, or began at most node.LookupTTL before calledAt. It needs a turn of o.lookups.
+// failed, or began at most locate.LookupTTL before calledAt. It needs a turn of o.lookups.
 func (o *Owners) canReuseLookup(calledAt time.Time) bool {
-	if time.Since(o.lookupEnded) > node.LookupTTL {
+	if time.Since(o.lookupEnded) > locate.LookupTTL {
 		return false
 	}
 	if o.lookupErr != nil {
-		return node.IsFailureCurrent(o.lookupErr, o.lookupEnded, calledAt)
+		return locate.IsFailureCurrent(o.lookupErr, o.lookupEnded, calledAt)
 	}
 
 	// The monotonic clock misses a suspend, so hasRecentView checks the age again, by a clock that does not.
-	return calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)
+	return calledAt.Sub(o.lookupBegan) <= locate.LookupTTL && o.hasRecentView(trust.ConfirmationTTL)
 }
 
 // refresh looks up the owners, and confirms or drops every connected bucket. It needs a turn of o.lookups.

@@ -13,8 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // doubting demands that the nth look-up tells a bucket its owner, after a failure with the owner of the first.
@@ -61,7 +63,7 @@ func TestARecentViewIsReused(t *testing.T) {
 		servedBy(t, f, 1, 1) // a bucket may still vote by it
 		require.NoError(t, f.confirm(t.Context(), 1))
 		servedBy(t, f, 1, 2)
-		time.Sleep(node.ConfirmationTTL - node.ConfirmEvery)
+		time.Sleep(trust.ConfirmationTTL - node.ConfirmEvery)
 		servedBy(t, f, 1, 3)
 		require.EqualValues(t, 1, w.dials.Load())
 	})
@@ -80,7 +82,7 @@ func TestALookUpThatBeganLongBeforeIsRepeatedForASuspectOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		go f.Owner(1)
-		time.Sleep(2 * node.LookupTTL)
+		time.Sleep(2 * locate.LookupTTL)
 		doubting(t, f, 2)
 	})
 }
@@ -89,7 +91,7 @@ func TestABucketRepeatsTheLookUpAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		go hedge.InTurn(t.Context(), f.lookups, func(ctx context.Context) (bool, error) {
-			defer time.Sleep(2 * node.LookupTTL) // the process stands still
+			defer time.Sleep(2 * locate.LookupTTL) // the process stands still
 			return true, f.refresh(ctx, time.Now())
 		})
 		synctest.Wait()
@@ -102,7 +104,7 @@ func TestAnotherNameOfAMasterIsNotKept(t *testing.T) {
 		f, w := slowOwners(t)
 		f.Cluster.Addrs = []string{"redis.test:7000"}
 		servedBy(t, f, 0, 1)
-		time.Sleep(node.ConfirmationTTL)
+		time.Sleep(trust.ConfirmationTTL)
 		servedBy(t, f, 0, 2)
 		require.Equal(t, []string{masterAddr}, slices.Collect(maps.Keys(f.members)))
 		require.EqualValues(t, 2, w.dials.Load(), "one by each name")
@@ -113,9 +115,10 @@ func TestAnotherNameOfAMasterIsNotKept(t *testing.T) {
 // bucketsAtWork joins the Cluster's one vote, and returns the voters of its buckets.
 func bucketsAtWork(t *testing.T, f *Owners) []*node.Voter {
 	vote := &Vote{Cluster: f.Cluster}
-	d := node.NewDeployment(vote.BucketNames(), seal.Strict, "lock:", time.Second)
-	d.Groups = make([]int, Buckets)
-	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor}
+	settings := seal.NewSettings(vote.BucketNames(), seal.Strict, "lock:", time.Second)
+	settings.Groups = make([]int, Buckets)
+	d := node.NewDeployment(settings)
+	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: trust.DeposedFor}
 	_, parts := f.Join(vote, c, node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, OnObserved: func() {}})
 	t.Cleanup(func() {
 		f.Unfollow()

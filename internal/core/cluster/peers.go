@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file collects the evidence with which a bucket's voter may shorten the quarantine after a failover: that no
@@ -94,15 +95,15 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (peers []peer) {
 
 // Peers queries the bucket's master, and the servers that mergedView.possibleMasters returns. q.Epoch is the config
 // epoch under which the old master was sealed. The zero result proves nothing.
-func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
+func (d *bucketDialer) Peers(ctx context.Context, q trust.Question, _ time.Duration) trust.Peers {
 	o := d.owners
 	if d.rounds.takeFruitless(q) {
-		return node.Peers{}
+		return trust.Peers{}
 	}
 
 	view, err := o.freshView(ctx)
 	if err != nil {
-		return node.Peers{}
+		return trust.Peers{}
 	}
 
 	// A server that cannot be asked may still grant locks, so the answers of the others would prove nothing.
@@ -110,7 +111,7 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 	others := view.possibleMasters(d.bucket, q.Epoch)
 	lacksAddr := func(p peer) bool { return p.addr == "" }
 	if master.ID == "" || len(others) > MaxAddrs || slices.ContainsFunc(others, lacksAddr) {
-		return node.Peers{}
+		return trust.Peers{}
 	}
 
 	m := o.retain(master.Addr)
@@ -135,7 +136,7 @@ func (m *member) askPeers(id string, peers []peer) *round {
 	}
 
 	m.peersQueries.Add(1)
-	others := make([]node.Asker, len(peers))
+	others := make([]locate.Asker, len(peers))
 	for i, p := range peers {
 		other := m.owners.retain(p.addr)
 		defer m.owners.release(other)
@@ -144,13 +145,13 @@ func (m *member) askPeers(id string, peers []peer) *round {
 	}
 
 	master := func() backend.Reply { return m.identify(id) }
-	r := &round{by: m, asked: peers, peers: node.AskPeers(master, master(), others)}
+	r := &round{by: m, asked: peers, peers: locate.AskPeers(master, master(), others)}
 	r.ended = time.Now()
 	m.lastRound.Store(r)
 	return r
 }
 
-// identify sends the calls of a [node.Asker]. Without an answer from the member with the given node ID it returns the
+// identify sends the calls of a [locate.Asker]. Without an answer from the member with the given node ID it returns the
 // zero Reply, which proves nothing.
 func (m *member) identify(id string) backend.Reply {
 	l, _, err := m.connect(m.owners.ctx)
@@ -158,7 +159,7 @@ func (m *member) identify(id string) backend.Reply {
 		return backend.Reply{}
 	}
 
-	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()), m.owners.timeout)
+	replies, err := l.awaitRequest(m.owners.ctx, l.send(locate.IdentifyCalls()), m.owners.timeout)
 	if err != nil {
 		return backend.Reply{}
 	}

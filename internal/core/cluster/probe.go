@@ -5,7 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file finds out where the configured addresses lead now. Lookups do not show that, since they keep their links.
@@ -16,7 +16,7 @@ func (o *Owners) Probe(ctx context.Context) []string {
 		return nil // miniredis must not be asked (double.go)
 	}
 
-	strangers := o.home.Probe(ctx, node.Prober{
+	strangers := o.home.Probe(ctx, locate.Prober{
 		Configured: o.Cluster.Addrs,
 		Ask:        o.probeAddress,
 		LookUp:     func(ctx context.Context) { _, _ = o.freshView(ctx) }, // the buckets report a failure
@@ -43,7 +43,7 @@ func (o *Owners) disconnect(addrs []string) {
 }
 
 // probeAddress returns the members of the Cluster to which addr leads.
-func (o *Owners) probeAddress(ctx context.Context, addr string) (node.Members, error) {
+func (o *Owners) probeAddress(ctx context.Context, addr string) (locate.Members, error) {
 	members, err := o.fetchMembers(ctx, addr)
 	if err != nil || !o.takesProxies || o.home.Includes(members) {
 		return members, err
@@ -52,13 +52,13 @@ func (o *Owners) probeAddress(ctx context.Context, addr string) (node.Members, e
 	// Best effort accepts a proxy that makes up the IDs. Unlike another Cluster, that shows different ones each time.
 	again, err := o.fetchMembers(ctx, addr)
 	if !again.Overlaps(members) {
-		return node.Members{}, err
+		return locate.Members{}, err
 	}
 	return members, nil
 }
 
 // fetchMembers returns the members that the server at addr shows on a new connection.
-func (o *Owners) fetchMembers(ctx context.Context, addr string) (node.Members, error) {
+func (o *Owners) fetchMembers(ctx context.Context, addr string) (locate.Members, error) {
 	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
 	if err != nil {
 		return nil, err

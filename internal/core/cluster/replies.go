@@ -8,7 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file decides which replies of a lookup count, and explains to the user why they are no majority. The replies of
@@ -17,7 +17,7 @@ import (
 // replies collects the answers of one lookup.
 type replies struct {
 	cluster *Cluster
-	search  *node.Search
+	search  *locate.Search
 	views   []*mergedView // one for each Cluster; only a client that has none yet takes several
 
 	failed   []diag.Server

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file spares a new master the inquiry rounds that would show nothing new. Each of its buckets has an inquiry of its
@@ -15,13 +15,13 @@ import (
 type round struct {
 	by    *member
 	asked []peer
-	peers node.Peers
+	peers trust.Peers
 	ended time.Time
 }
 
 // seenRounds is what a bucket knows of the rounds about one question.
 type seenRounds struct {
-	question node.Question
+	question trust.Question
 	own      *round // the last that the bucket has waited for; nil if there is none
 	ownAt    time.Time
 	last     *round // own, or a later one that has stood for it
@@ -33,7 +33,7 @@ const ownRoundEvery = 3 * time.Second
 
 // takeFruitless reports whether another bucket has just made a round, in which this one would have found
 // nothing new about q.
-func (s *seenRounds) takeFruitless(q node.Question) bool {
+func (s *seenRounds) takeFruitless(q trust.Question) bool {
 	if s.own == nil || s.question != q {
 		return false
 	}
@@ -59,13 +59,13 @@ func (s *seenRounds) takeFruitless(q node.Question) bool {
 
 // hasHeard reports whether the process with the given run_id is among the peers that have answered.
 func (r *round) hasHeard(runID string) bool {
-	return slices.ContainsFunc(r.peers.Others, func(p node.Peer) bool { return p.Facts != nil && p.Facts.RunID == runID })
+	return slices.ContainsFunc(r.peers.Others, func(p trust.Peer) bool { return p.Facts != nil && p.Facts.RunID == runID })
 }
 
 // showsSameAs reports whether each server has the same role and history in both rounds, and its clock the same verdict.
 func (r *round) showsSameAs(other *round) bool {
-	isSame := func(a, b node.Peer) bool { return standingOf(&a) == standingOf(&b) }
-	isSameMaster := isSame(node.Peer{Reply: r.peers.Master}, node.Peer{Reply: other.peers.Master})
+	isSame := func(a, b trust.Peer) bool { return standingOf(&a) == standingOf(&b) }
+	isSameMaster := isSame(trust.Peer{Reply: r.peers.Master}, trust.Peer{Reply: other.peers.Master})
 	return isSameMaster && slices.EqualFunc(r.peers.Others, other.peers.Others, isSame)
 }
 
@@ -75,6 +75,6 @@ type standing struct {
 	replid, former        string
 }
 
-func standingOf(p *node.Peer) standing {
-	return standing{isMaster: p.Master, isClockNear: p.Behind <= node.MaxClockAhead, replid: p.Replid, former: p.Former}
+func standingOf(p *trust.Peer) standing {
+	return standing{isMaster: p.Master, isClockNear: p.Behind <= trust.MaxClockAhead, replid: p.Replid, former: p.Former}
 }

@@ -8,19 +8,19 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file decides whether a connection leads to the member that was meant. An address proves nothing: it may have
 // passed to another member, such as an old master (hazard H12), or to a server of another Cluster (H44). Each reply to
-// CLUSTER NODES names its sender, so that costs no request of its own. node.Home decides which Cluster is ours.
+// CLUSTER NODES names its sender, so that costs no request of its own. locate.Home decides which Cluster is ours.
 
 var (
 	errOtherServer = &diag.Hinted{
 		Err: errors.New("the address does not lead to the member of the Cluster that announces it"),
 		Do:  "wait if a server has moved, and otherwise let each member announce an address that leads only to it (cluster-announce-ip, cluster-announce-hostname)",
 	}
-	errOtherCluster = &diag.Hinted{Err: errors.New("a member of another Cluster answers at this address"), Do: node.StrangerAdvice}
+	errOtherCluster = &diag.Hinted{Err: errors.New("a member of another Cluster answers at this address"), Do: locate.StrangerAdvice}
 	errNoSlots      = errors.New("it knows no slots")
 )
 
@@ -53,8 +53,8 @@ func (r *nodesReply) isFrom(id string) bool {
 
 // membersIn returns the node IDs in a reply to CLUSTER NODES. It returns none for a server that knows no slots, such as
 // an empty one that is about to join: that is neither of our Cluster nor of another.
-func membersIn(text string) node.Members {
-	members := make(node.Members)
+func membersIn(text string) locate.Members {
+	members := make(locate.Members)
 	knowsSlots := false
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)

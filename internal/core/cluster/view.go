@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // mergedView merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
@@ -89,8 +89,8 @@ func hasFlag(fields []string, flag string) bool {
 }
 
 // members returns the IDs of all members that the replies list.
-func (v *mergedView) members() node.Members {
-	members := make(node.Members)
+func (v *mergedView) members() locate.Members {
+	members := make(locate.Members)
 	for e := range v.entries {
 		members[e.id] = true
 	}

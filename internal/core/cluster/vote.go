@@ -8,7 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // MaxAddrs limits both the configured addresses and the discovered ones.
@@ -45,7 +45,7 @@ func (v *Vote) Node() string {
 func (v *Vote) DB() int { return 0 }
 
 // Lag returns how long a replaced master may continue to grant locks.
-func (v *Vote) Lag() time.Duration { return node.DeposedFor }
+func (v *Vote) Lag() time.Duration { return trust.DeposedFor }
 
 // Dial always fails. It only implements backend.Dialer; a Locker dials each bucket separately.
 func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {

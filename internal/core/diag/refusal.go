@@ -115,3 +115,22 @@ func RefusesLocks(err error) bool {
 	}
 	return false
 }
+
+// DropsConn reports whether a server's error means that the connection leads to the wrong server, or to one that is not
+// ready. A new connection may reach a different server.
+func DropsConn(err error) bool {
+	if err == nil {
+		return false
+	}
+	if e, ok := errtype.As[*Slot](err); ok {
+		return e.Moves
+	}
+
+	text := err.Error()
+	for _, word := range [...]string{"READONLY", "LOADING", "MOVED", "CLUSTERDOWN", "MASTERDOWN", "NOAUTH"} {
+		if strings.HasPrefix(text, word) {
+			return true
+		}
+	}
+	return false
+}

@@ -48,3 +48,9 @@ func wherePassword() string {
 	const inAddress = "in the address as redis://:PASSWORD@HOST, with the colon"
 	return ForReader("as Options.Password, or "+inAddress+", or for FromEnv", inAddress+", or") + " in REDLOCK_PASSWORD"
 }
+
+// VolatileAdvice is the advice for a server that may evict the ledger.
+const VolatileAdvice = "set maxmemory-policy volatile-lru, which keeps keys that have no TTL"
+
+// MinReplicasAdvice names the settings that make an isolated master stop accepting writes.
+const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -64,7 +65,7 @@ func Propose(clocks []int64, now time.Duration) int64 {
 }
 
 // RecordAnswer records the answer of node i, unless that node has already answered.
-func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *vote.Answer) {
+func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *trust.Answer) {
 	if n := &f.nodes[i]; n.vote == vote.Pending {
 		n.vote = v
 		if a.Reply != nil && a.Reply.Time > 0 {

@@ -12,7 +12,7 @@ import (
 // This file decides what happens to a late request: it fails, or it goes on if its context has overtime.
 
 // Overtime is how long a late request may still be answered. A dropped connection does not wait for it, since a second
-// one replaces that. It is less than node.DeposedFor, so no master is replaced and succeeded within one reply.
+// one replaces that. It is less than trust.DeposedFor, so no master is replaced and succeeded within one reply.
 const Overtime = 10 * time.Second
 
 type lateKey struct{}

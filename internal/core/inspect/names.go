@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file lists the locks and jobs that match a pattern, as for "redlock ls". It scans the servers' keys, because an
@@ -184,7 +185,7 @@ func (s *search) inspectBatch(ctx context.Context, names []string, found map[str
 	var questions []question
 	for _, name := range names {
 		for i, v := range found[name] {
-			if v == nil && s.Voters[i].Config().Kind == node.Bucket {
+			if v == nil && s.Voters[i].Config().Kind == trust.Bucket {
 				continue // a key that was created after the scan could be in any bucket
 			}
 			if v == nil {

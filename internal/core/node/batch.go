@@ -1,21 +1,19 @@
 package node
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file decides when an open pipeline sends, and what goes into each batch; start at nextBatch. replies.go processes
 // the replies.
 //
 // The calls that are queued share one write and one closing check, so the cost of that check does not grow with the
-// callers. The pipeline's upkeep travels in the same batches. Whether a call is still wanted is decided here, just
-// before its bytes are written, since its token may have ended while it was queued.
+// callers. The pipeline's upkeep travels in the same batches. request.go builds each call.
 
 // NearLink is the round-trip time up to which only one batch is in flight at a time. On so fast a link, the write and
 // the closing check are a large part of the cost, so calls finish sooner if they wait and share the next batch. On a
@@ -84,7 +82,7 @@ func (p *Pipeline) recycle(b *Batch) {
 
 // send marks a batch as in flight, and returns the step that sends it.
 func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
-	if ledgerKey := p.n.Deployment.LedgerKey; ledgerKey != "" { // in cache mode every call goes through the ledger
+	if ledgerKey := p.Deployment.LedgerKey; ledgerKey != "" { // in cache mode every call goes through the ledger
 		for i := range b.Calls {
 			b.Calls[i].LedgerKey = ledgerKey
 		}
@@ -93,7 +91,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt = now.Instant
 	b.followsLate = p.slow
-	b.alone = len(p.out) == 0 && p.n.Kind != Bucket
+	b.alone = len(p.out) == 0 && p.Kind != trust.Bucket
 
 	p.out = append(p.out, b)
 	p.callsOut += len(b.out)
@@ -101,7 +99,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 }
 
 // isNear reports whether the link is so fast that only one batch is in flight at a time (see NearLink).
-func (p *Pipeline) isNear() bool { return p.n.pace.rtt.least() <= NearLink }
+func (p *Pipeline) isNear() bool { return p.pace.rtt.least() <= NearLink }
 
 // hasRoom reports whether another batch may be sent now.
 func (p *Pipeline) hasRoom() bool {
@@ -109,23 +107,6 @@ func (p *Pipeline) hasRoom() bool {
 		return true
 	}
 	return !p.isNear() && len(p.out) < backend.MaxBatches && p.callsOut+p.outElsewhere < maxCallsOut
-}
-
-// upkeep is what is due on a node, whether or not a caller wants anything of it.
-type upkeep struct {
-	purge bool // remove the expired entries of the ledger (ledger.go)
-	seal  bool // send a Seal call (sealing.go)
-	check bool // send the closing check, even if no vote needs it
-}
-
-// dueUpkeep returns the upkeep for a batch that is built now.
-func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
-	n := p.n
-	// Only a reply in time ends a stall, and the callers' calls that could bring one are held back until then.
-	testsPace := p.slow && p.paceTestAt == 0 && !p.isVoterClosing
-	hasCallers := len(p.queue) > 0
-	purge := !p.isVoterClosing && n.isPurgeDue(now, hasCallers)
-	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge || p.released.checks}
 }
 
 // needsBatch reports whether there is a reason to send. A check that is due waits for the batches in flight, since one
@@ -142,15 +123,17 @@ func (p *Pipeline) needsBatch(due upkeep) bool {
 // background. After those two the driver calls Next again at once. So a confirmation delays a batch only if the last one
 // is too old for the batch's votes to count.
 func (p *Pipeline) nextBatch(now clock.Moment) Step {
-	n := p.n
+	w := p.trust.Wants(now)
 
 	// Inquiries and lookups do not use the connection, so they need no room on it.
-	if n.isInquiryDue(now) && !p.isVoterClosing {
-		return n.beginInquiry()
+	if p.inquiry.isDue(&w, now) && !p.isVoterClosing {
+		p.inquiry.out = true
+		return Step{Want: WantInquiry, Question: w.Question}
 	}
-	if p.isAgeLookupDue() {
+	if p.isAgeLookupDue(&w) {
 		p.confirming = true
-		n.newSeal.age = ageAsked
+		p.lookupBegan = now.Instant
+		p.trust.BeginAgeLookup()
 		return Step{Want: WantConfirm}
 	}
 
@@ -165,15 +148,15 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.beginLastCheck()
 	}
 
-	due := p.dueUpkeep(now)
+	due := p.dueUpkeep(&w, now)
 	switch {
 	case !p.needsBatch(due): // an idle pipeline does not confirm its master either
 		p.catchesUp = false
 		return Step{}
 	case p.isConfirmDue(now):
 		p.confirming = true
-		p.confirmAt = now.Mono + n.confirmEvery()
-		n.address.probedAt = now.Instant // a Plain node's confirmation is a probe
+		p.confirmAt = now.Mono + p.confirmEvery()
+		p.lookupBegan = now.Instant
 		return Step{Want: WantConfirm}
 	case p.mustAwaitConfirmation(now) && !p.isVoterClosing: // during Close, releases are sent anyway, and no vote counts
 		p.limitProbeWait(now)
@@ -194,11 +177,10 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 // buildBatch returns a batch with the queued calls and the upkeep that is due, and the answers to the calls that need not
 // be sent.
 func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled []Result) {
-	n := p.n
 	b = p.newBatch()
-	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
+	b.unprobed = p.Kind == trust.Plain && p.lacksProbe(now)
 
-	recounts := n.Patience.TakeRecount(now.Mono)
+	recounts := p.Patience.TakeRecount(now.Mono)
 	if recounts || p.helloAt == (clock.Instant{}) || now.LongestSince(p.helloAt) > helloEvery {
 		p.addHello(b, now)
 	}
@@ -211,15 +193,16 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 
 	if due.purge {
 		b.purges = true
-		b.Calls = append(b.Calls, n.beginPurge(now))
+		b.Calls = append(b.Calls, p.beginPurge(now))
 	}
 	if due.seal {
 		b.sealAt = len(b.Calls)
-		b.Calls = append(b.Calls, n.beginSeal(now))
+		b.Calls = append(b.Calls, p.trust.BeginSeal(now))
+		p.takeNotices()
 	}
 	if hasVotes || due.check {
 		b.checkAt = len(b.Calls)
-		b.Calls = append(b.Calls, n.closingCheck(b.hasHello))
+		b.Calls = append(b.Calls, p.trust.ClosingCheck(b.hasHello))
 		p.released.checks = false
 	}
 	return b, cancelled
@@ -248,10 +231,10 @@ func (p *Pipeline) isCleanupDue() bool {
 // to those that no longer need to be sent. The calls that a late connection holds back (holdsBack) stay at the head of
 // the queue, in their order.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
-	quarantined := p.n.quarantineAnswer(now) // the quarantine may have been detected after the calls were queued
-	seen := 0                                // how many calls of the queue have been examined
-	held := 0                                // how many of those stay queued
-	heldRequeued := 0                        // how many of the held calls have been sent before
+	quarantined := p.trust.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
+	seen := 0                                    // how many calls of the queue have been examined
+	held := 0                                    // how many of those stay queued
+	heldRequeued := 0                            // how many of the held calls have been sent before
 	b.outAt = len(b.Calls)
 
 	for _, c := range p.queue {
@@ -274,137 +257,11 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancel
 		case c.Op == backend.Release: // an undo with nothing to undo
 			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
 		default:
-			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
+			cancelled = append(cancelled, Result{c, trust.Failure(ErrCancelled)})
 		}
 	}
 
 	p.queue = slices.Delete(p.queue, held, seen)
 	p.requeued = max(0, p.requeued-seen) + heldRequeued
 	return hasVotes, cancelled
-}
-
-// ErrCancelled is the error of a call that was not sent because its attempt or lease had ended, or a later round had
-// replaced it.
-var ErrCancelled = errors.New("not sent: the attempt had already ended")
-
-// isNeedless reports whether a call must not, or need not, be sent any more.
-func (p *Pipeline) isNeedless(c *Call) bool {
-	if c.Token == nil {
-		return false
-	}
-	if c.Op == backend.Extend && c.Seq < c.Token.Newest.Load() {
-		return true // a later round has replaced it
-	}
-
-	switch c.Op {
-	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket:
-		// After a release or a loss nothing may write the token's keys again.
-		return c.Token.Ended.Load() //mutant:SendsAfterEnd false // promise P8, checked just before the bytes are written
-	case backend.Release:
-		return c.Undo && !c.Token.Sent[p.n.Index] // the node has none of its keys
-	}
-	return false
-}
-
-// add appends c to the batch, and reports whether c needs the closing check. It builds the server's call from the token
-// as that is now. It also notes in the token what the node may store from now on, which decides about its deletes: Sent,
-// that there may be a key, and LongUntil, until when a long one may last.
-func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
-	b.out = append(b.out, c)
-	if c.Written != nil {
-		b.written = append(b.written, c.Written)
-	}
-
-	if c.Own != nil { // its caller has built the server's call
-		b.Calls = append(b.Calls, *c.Own)
-		k := &b.Calls[len(b.Calls)-1]
-		p.n.addTermAndOrigin(k, now.Instant)
-		k.Resumed = c.resumed
-		return c.needsClosingCheck() || p.n.standing.wantsCheckAfter(c)
-	}
-
-	t := c.Token
-	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
-	switch c.Op {
-	case backend.Acquire:
-		// Repeated keeps a retried acquire from being refused by the key of its own first run (hazard H5).
-		k.TTL = c.TTL
-		k.Label = t.Label
-		k.Repeated = c.retried //mutant:RepeatRefused false
-		if t.Shared {
-			k.ClaimKey = backend.ClaimPrefix + t.Key
-		}
-		//mutant:JoinsReaders k.Shared = true
-
-		if t.Redeems != nil {
-			k = p.n.Deployment.takeCall(t, c.TTL)
-		}
-
-		// A grant reserves a whole block of fencing tokens, for the holders to which the lease may be handed over.
-		if f := t.Proposal; f != nil {
-			k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Propose, Block: f.Block, FenceTTL: f.Keep}
-			//mutant:BlockStart k.Block = 1
-		}
-		if turn := t.Turn; turn != nil {
-			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}
-		}
-
-		t.Sent[p.n.Index] = true
-		isVote = true
-
-	case backend.Raise: // the write-back of a fencing token
-		// The limit keeps a majority of wrong clocks from lifting this node's counter far ahead of its own clock.
-		f := t.Proposal
-		k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Value, FenceTTL: f.Keep, Limit: f.Limit}
-		//mutant:FarWriteBack k.Limit = 1 << 53
-		isVote = true
-
-	case backend.Extend:
-		k.TTL = c.TTL
-		k.Label = t.Label
-
-		// An extend sets an absent key again, unless Break has left a marker for the token. OnlyMine is for locks that
-		// another process may have released by their value, and that must not come back.
-		k.MarkKey = backend.MarkKey(t.Key, t.ID)
-		if c.OnlyMine { //mutant:AdoptsAbsent false
-			k.MarkKey = t.Key // tells extend.lua never to set an absent key
-		}
-
-		if c.TTL > p.n.Deployment.MaxTTL {
-			t.LongUntil.Store(max(t.LongUntil.Load(), int64(now.Mono+c.TTL)))
-		}
-
-		// Without a deadline, a hung server could prolong a lease that its holder has given up (hazard H4).
-		k.NotAfter = p.n.notAfter(now.Instant)
-		//mutant:NoBreakMark k.MarkKey = ""
-		//mutant:ExtendsFirst k.Also = nil
-		t.Sent[p.n.Index] = true
-		isVote = true
-
-	case backend.Release:
-		k.KeepFor = t.KeepFor(now.Mono)
-		k.MaxTTL = p.n.Deployment.MaxTTL
-
-		// A failed attempt never held the lock, so its undo must not reserve the lock for a waiter, or wake one.
-		if !c.Undo { //mutant:UndoWakes true
-			k.WakeKey = t.WakeKey
-			k.QueueKey = t.QueueKey
-			k.EndsKey = t.EndsKey
-			k.MarkerKey = t.CrashKey
-			//mutant:ReleaseDeletes k.QueueKey = ""
-		}
-
-		if restore := p.n.Deployment.restoreCall(t); restore != nil {
-			k = *restore // a failed Redeem gives the keys back to the ticket
-		}
-
-	case OpRecheck: // a release has found its key gone, and the check tells why
-		// This read of the key is a placeholder that keeps the replies aligned with the calls.
-		k = backend.Call{Op: backend.ReadType, Key: t.Key}
-		isVote = true
-	}
-
-	k.Resumed = c.resumed
-	b.Calls = append(b.Calls, k)
-	return isVote
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 func TestOnAFarLinkACallIsSentAtOnce(t *testing.T) {
-	r := newRig(t, Plain, near+1)
+	r := newRig(t, trust.Plain, near+1)
 	calls := []*Call{acquire("a"), acquire("b")}
 	for _, c := range calls {
 		r.submit(c)
@@ -20,7 +21,7 @@ func TestOnAFarLinkACallIsSentAtOnce(t *testing.T) {
 }
 
 func TestOnANearLinkCallsShareTheNextBatch(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	r.sendEach(acquire("a"))
 	r.submit(acquire("b"), acquire("c"))
 	r.wants(WantNothing)
@@ -34,7 +35,7 @@ func TestBatchesAndCallsInFlightAreBounded(t *testing.T) {
 		"calls":   {maxCallsOut / maxBatch, maxBatch},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, Plain, far)
+			r := newRig(t, trust.Plain, far)
 			for range c.batches {
 				r.submit(slices.Repeat([]*Call{plainRead()}, c.size)...)
 				r.sends()

@@ -23,7 +23,7 @@ func (v *Voter) recordUsage() {
 		return
 	}
 
-	p := &v.state.Pipeline
+	p := v.pipeline
 	own := &v.usage
 	all := &v.partOf.usage
 	setShare(&own.owed, &all.owed, len(p.owed.list))
@@ -72,7 +72,7 @@ func (f *buckets) trim(bound int64, used func(*usage) int64, dropOldest func(*Pi
 		fullest.mu.Lock()
 		fullest.recordUsage()
 		if used(&f.usage) > bound && used(&fullest.usage) > 0 { // another goroutine may have trimmed meanwhile
-			dropOldest(&fullest.state.Pipeline)
+			dropOldest(fullest.pipeline)
 			fullest.recordUsage()
 		}
 		fullest.mu.Unlock()

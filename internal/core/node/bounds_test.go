@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // stillClock always shows the time at which a rig begins.
@@ -21,14 +22,14 @@ func (stillClock) Instant() (mono, boot, wall time.Duration) { return time.Hour,
 // undrivenBuckets returns the buckets of a vote. They are connected over a far link, and only the test drives them.
 func undrivenBuckets(t *testing.T, n int) (parts []*Voter) {
 	for range n {
-		r := newRig(t, Plain, far)
-		v := NewVoter(r.n.Config, nil, stillClock{}, Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
-		v.state = r.n
+		r := newRig(t, trust.Plain, far)
+		v := NewVoter(r.p.Config, nil, stillClock{}, Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
+		v.pipeline = r.p
 		v.driven = true
 		t.Cleanup(v.Close)
 		parts = append(parts, v)
 	}
-	NewBuckets(parts[0].state.Config, nil, stillClock{}, parts, nil)
+	NewBuckets(parts[0].pipeline.Config, nil, stillClock{}, parts, nil)
 	return parts
 }
 
@@ -49,8 +50,8 @@ func rememberIn(v *Voter, c *Call) {
 
 func TestBucketsShareTheBoundsOfDeletes(t *testing.T) {
 	owe := func(v *Voter, c *Call) {
-		v.state.Pipeline.backoff = firstWait
-		v.state.Pipeline.failure = io.EOF
+		v.pipeline.backoff = firstWait
+		v.pipeline.failure = io.EOF
 		v.Submit(c, at(time.Hour), false)
 	}
 	for bound, keep := range map[int]func(*Voter, *Call){MaxReleased: rememberIn, maxOwed: owe} {
@@ -60,7 +61,7 @@ func TestBucketsShareTheBoundsOfDeletes(t *testing.T) {
 				keep(parts[bucket], sentRelease(fmt.Sprint(i), 2*time.Hour))
 			}
 			for _, v := range parts {
-				kept = append(kept, len(v.state.Pipeline.owed.of)+v.state.Pipeline.released.count())
+				kept = append(kept, len(v.pipeline.owed.of)+v.pipeline.released.count())
 			}
 			return kept
 		}
@@ -82,7 +83,7 @@ func TestBucketsShareTheBoundsOfCalls(t *testing.T) {
 	}
 	send := func(v *Voter) (inFlight int) {
 		for v.nextTask(false, false).Want == WantSend {
-			inFlight = v.state.Pipeline.callsOut
+			inFlight = v.pipeline.callsOut
 		}
 		v.driven = true
 		return inFlight

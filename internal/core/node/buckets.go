@@ -96,7 +96,7 @@ func (w *worst) Answered(c *Call, a *Answer) {
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	v := f.parts[i]
 	b = *a
-	if b.Err == nil && b.Reply != nil && hasFacts(b.Reply) {
+	if b.Err == nil && b.Reply != nil && b.Reply.HasFacts() {
 		b.Err = v.HelloError(b.Reply)
 		if b.Err == nil {
 			// Each kind of seal has an even rank, which leaves 1 for a valid seal in quarantine.

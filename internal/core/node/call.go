@@ -7,7 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/token"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file defines the calls that are submitted to a node, and their answers.
@@ -74,8 +74,14 @@ type (
 	// Token is the state of one lock value on the nodes.
 	Token = token.Token
 	// Answer is the outcome of a call.
-	Answer = vote.Answer
+	Answer = trust.Answer
 )
+
+// failure returns the answer to a call that has failed with err before any reply.
+func failure(err error) *Answer {
+	a := trust.Failure(err)
+	return &a
+}
 
 // deliver passes an answer to the call's sink. The call may be reused afterwards, and must not be accessed again.
 func deliver(c *Call, a *Answer) {

@@ -8,24 +8,25 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/scripts"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // A grant whose connection breaks before the closing check is no vote.
 func TestNoVoteWithoutItsClosingCheck(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	first := acquire("x")
 	r.submit(first, acquire("y"))
 	b := r.sends(backend.Acquire, backend.Acquire, backend.Check)
 	b.Replies[0].Code = backend.OK
 	results := r.p.Replied(io.EOF, r.at())
 	require.Equal(t, []*Call{first}, callsOf(results))
-	require.Equal(t, vote.Failed, results[0].Answer.Vote)
+	require.Equal(t, vote.Failed, results[0].Answer.Vote())
 }
 
 // The closing check of a call's first batch does not cover its second run.
 func TestAResumedCallHasItsOwnClosingCheck(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	r.submit(acquire("x"))
 	r.sends(backend.Acquire, backend.Check)
 	require.Empty(t, r.reply(0))
@@ -34,20 +35,20 @@ func TestAResumedCallHasItsOwnClosingCheck(t *testing.T) {
 	a := r.reply()[0].Answer
 	require.Equal(t, backend.OK, a.Code)
 	require.True(t, a.Quarantined)
-	require.NotEqual(t, vote.Granted, a.Vote)
+	require.NotEqual(t, vote.Granted, a.Vote())
 }
 
 func TestEachBatchInFlightIsJudgedByItsOwnClosingCheck(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	r.sendEach(acquire("x"), acquire("y"))
-	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
+	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote())
 	r.mem.Flush()
-	require.NotEqual(t, vote.Granted, r.reply()[0].Answer.Vote)
+	require.NotEqual(t, vote.Granted, r.reply()[0].Answer.Vote())
 }
 
 // An operator can read and break a lock on a node that may not vote, but a run record does not count there.
 func TestOnlyACheckedEvaluationFailsWithTheClosingCheck(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	evaluation := func(checked bool) *Call {
 		own := backend.Evaluation{Script: scripts.Load("idle"), Keys: []string{"k"}, Checked: checked, Outcome: backend.Integer.Outcome}.Call("")
 		return &Call{Op: own.Op, Own: &own}

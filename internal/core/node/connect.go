@@ -33,7 +33,7 @@ func (d dialled) close() {
 }
 
 func (v *Voter) attempts(try func(context.Context) (dialled, error)) hedge.Attempts[dialled] {
-	return hedge.Attempts[dialled]{Try: try, Discard: dialled.close, Timeout: v.state.Timeout, Pace: &v.dials, Group: &v.wg}
+	return hedge.Attempts[dialled]{Try: try, Discard: dialled.close, Timeout: v.pipeline.Timeout, Pace: &v.dials, Group: &v.wg}
 }
 
 // withOvertime returns a context whose late requests go on, and are reported to the pipeline through mark.
@@ -65,7 +65,7 @@ func (v *Voter) dial() {
 
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
-		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.dials, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
+		v.watchdog = hedge.NewWatchdog(v.pipeline.Timeout, whole, &v.dials, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.isVoterClosing {
 			return nil // an aborted dial says nothing about the node
 		}
@@ -75,7 +75,7 @@ func (v *Voter) dial() {
 
 // open makes one attempt to connect.
 func (v *Voter) open(ctx context.Context) (dialled, error) {
-	conn, err := v.dialer.Dial(ctx, v.state.Timeout)
+	conn, err := v.dialer.Dial(ctx, v.pipeline.Timeout)
 	if err != nil {
 		return dialled{}, err
 	}
@@ -92,7 +92,7 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 
 	var r [1]backend.Reply
 	sent := clock.Quick(v.clock).Instant
-	err = hedge.Call(ctx, d.conn, v.state.Timeout, []backend.Call{{Op: backend.Hello, Brief: v.state.Deployment.IsTestMode()}}, r[:])
+	err = hedge.Call(ctx, d.conn, v.pipeline.Timeout, []backend.Call{{Op: backend.Hello, Brief: v.pipeline.Deployment.IsTestMode()}}, r[:])
 	if err == nil && r[0].Code != backend.OK {
 		err = diag.Explain(r[0].Err)
 	}
@@ -136,7 +136,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 
 // tryQuicker replaces a connection whose replies are all late, if a second one answers in time.
 func (v *Voter) tryQuicker() {
-	drops := guarded(v, func(n *Machine, _ clock.Moment) int { return n.Pipeline.drops })
+	drops := guarded(v, func(p *Pipeline, _ clock.Moment) int { return p.drops })
 	if second, err := hedge.InTime(v.ctx, v.openAndGreet); err == nil {
 		v.replaceBy(second, drops, func(p *Pipeline) bool { return p.slow && p.serves() })
 	}
@@ -164,12 +164,12 @@ func (v *Voter) takeSecond() (d dialled, usable bool) {
 
 	d = v.second
 	v.second = dialled{}
-	return d, d.conn != nil && v.secondDrops == v.state.Pipeline.drops
+	return d, d.conn != nil && v.secondDrops == v.pipeline.drops
 }
 
 // abortIfDue closes a silent connection that the pipeline has given up, which fails its batches. v.mu must be held.
 func (v *Voter) abortIfDue() {
-	if v.state.Pipeline.mustAbort() {
+	if v.pipeline.mustAbort() {
 		v.wg.Go(v.conn.Close) // in the background, since Close may block and v.mu is held
 	}
 }

@@ -1,6 +1,11 @@
 package node
 
-// This file has the events that a State collects for the log and the hooks. The State changes under the Voter's mutex,
+import (
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/trust"
+)
+
+// This file has the events that a Pipeline collects for the log and the hooks. The Pipeline changes under the Voter's mutex,
 // where no callback may run, so Voter.reportEvents passes them on afterwards.
 
 // Event reports that a node went down or came up, or a condition to warn about or act on.
@@ -30,9 +35,19 @@ type reports struct {
 	events     []Event
 	wakeOthers bool // the other pipelines must be woken, to read their seals or to write one
 	up         bool // the node has come up, and has not gone down since
+
+	hasIgnoredSeal, wasReplaceable bool // the warnings that are given only once have been given
 }
 
 func (r *reports) add(e Event) { r.events = append(r.events, e) }
+
+// addOnce adds e unless wasAdded is set, and sets that.
+func (r *reports) addOnce(wasAdded *bool, e Event) {
+	if !*wasAdded {
+		*wasAdded = true
+		r.add(e)
+	}
+}
 
 // askOldMaster adds an event with asksOldMaster, unless the last pending event is one.
 func (r *reports) askOldMaster() {
@@ -44,10 +59,45 @@ func (r *reports) askOldMaster() {
 func (r *reports) isPending() bool { return len(r.events) > 0 || r.wakeOthers }
 
 // TakeEvents returns and clears the pending events. wakeOthers reports whether the other pipelines must be woken.
-func (n *State) TakeEvents() (events []Event, wakeOthers bool) {
-	events = n.reports.events
-	wakeOthers = n.reports.wakeOthers
-	n.reports.events = nil
-	n.reports.wakeOthers = false
+func (p *Pipeline) TakeEvents() (events []Event, wakeOthers bool) {
+	events = p.reports.events
+	wakeOthers = p.reports.wakeOthers
+	p.reports.events = nil
+	p.reports.wakeOthers = false
 	return events, wakeOthers
+}
+
+// takeNotices acts on what package trust has noticed. It follows each event that may show something about the seal.
+func (p *Pipeline) takeNotices() {
+	for _, notice := range p.trust.TakeNotices() {
+		switch notice.Kind {
+		case trust.SealValid:
+			p.noteSeal()
+		case trust.SealGone:
+			p.reportLoss(Event{Loss: notice.Why, IsLossCertain: true})
+		case trust.SealInvalid:
+			p.reportStaleSeal(notice.Why)
+		case trust.SealReplaced:
+			p.reportLoss(Event{Loss: notice.Why})
+		case trust.EarlierLoss:
+			p.standing.hasMissedVote = true
+			p.reports.add(Event{Loss: notice.Why})
+		case trust.SealRefused:
+			p.reports.add(Event{SealRefused: true, Err: notice.Err})
+		case trust.SealIgnored:
+			p.reports.addOnce(&p.reports.hasIgnoredSeal, Event{SealIgnored: true})
+		case trust.NewOrigin:
+			p.inquiry = inquiry{out: p.inquiry.out} // a round in progress must still end before the next begins
+		case trust.OthersAffected:
+			p.reports.wakeOthers = true
+		}
+	}
+}
+
+// warnIfReplaceable reports the master of a Sentinel group that lacks min-replicas-to-write.
+func (p *Pipeline) warnIfReplaceable(f *backend.Facts) {
+	lacksSetting := !f.RequiresReplicas() && f.Version != "" // without INFO the setting is unknown
+	if p.Kind == trust.Sentinel && lacksSetting {
+		p.reports.addOnce(&p.reports.wasReplaceable, Event{Replaceable: true})
+	}
 }

@@ -25,7 +25,7 @@ func (p *Pipeline) expireAt(d *owedDelete, at time.Duration) {
 // server may still run the acquire, however late. A second max TTL allows for a connection that could not be killed.
 func (p *Pipeline) beginExpiry(d *owedDelete, now clock.Moment) {
 	if d != nil && d.call == nil && d.expiresAt == 0 {
-		p.expireAt(d, max(now.Mono, d.longUntil)+2*p.n.Deployment.MaxTTL)
+		p.expireAt(d, max(now.Mono, d.longUntil)+2*p.Deployment.MaxTTL)
 	}
 }
 
@@ -62,8 +62,8 @@ type expiryTimer struct {
 
 // setExpiryTimer makes the timer follow the pipeline's nextExpiry, until the Voter is closed. v.mu must be held.
 func (v *Voter) setExpiryTimer() {
-	at := v.state.Pipeline.nextExpiry
-	if v.state.Pipeline.isVoterClosing {
+	at := v.pipeline.nextExpiry
+	if v.pipeline.isVoterClosing {
 		at = 0
 	}
 	if at == v.expiry.at {
@@ -85,6 +85,6 @@ func (v *Voter) dropExpired() {
 
 	// The timer has fired, so account must set a new one even if nextExpiry stays the same.
 	v.expiry.at = 0
-	v.state.Pipeline.dropExpired(clock.Quick(v.clock))
+	v.pipeline.dropExpired(clock.Quick(v.clock))
 	v.account()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // runningClock shows the time since it began.
@@ -39,7 +40,7 @@ func TestAnIdleVoterForgetsExpiredReleases(t *testing.T) {
 }
 
 func TestAnOwedDeleteExpiresOnlyAfterAReply(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	owedAfter := func(d time.Duration) int {
 		r.now += d
 		r.p.dropExpired(r.at())

@@ -8,19 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-func TestWhichServersLetScriptsWrite(t *testing.T) {
-	for version, want := range map[string]bool{
-		"6.0.16": true, "6.2.6": true, "6.2.7": false, "6.2.16": false, "6.3.4": true, "7.0.15": false, "7.2.4": false, "8": false, "": false, "unknown": false,
-	} {
-		require.Equal(t, want, LetsScriptsWrite(version), version)
-	}
-}
-
 func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
-	r := newRig(t, Plain, far) // far, so that a second batch would have room
+	r := newRig(t, trust.Plain, far) // far, so that a second batch would have room
 	r.p.drop()
 	r.wants(WantHangUp)
 	r.submit(acquire("x"))
@@ -34,7 +27,7 @@ func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
 
 // The closing checks of these batches pass: only the connection check sees that the server has changed.
 func TestAFailedConnectionCheckVoidsTheVotesInFlight(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	r.now += helloEvery + 1
 	r.submit(acquire("x"))
 	first := r.sends(backend.Hello, backend.Acquire, backend.Check)
@@ -51,7 +44,7 @@ func TestAFailedConnectionCheckVoidsTheVotesInFlight(t *testing.T) {
 	results = append(results, r.reply()...)
 	require.Len(t, results, 3)
 	for _, res := range results {
-		require.Equal(t, vote.Misconfigured, res.Answer.Vote, res.Call.Token.Key)
+		require.Equal(t, vote.Misconfigured, res.Answer.Vote(), res.Call.Token.Key)
 	}
 	r.wants(WantHangUp)
 }
@@ -65,21 +58,21 @@ func (r *rig) greeting() *Greeting {
 
 func TestASharedGreetingSavesARoundTrip(t *testing.T) {
 	for _, passes := range []bool{true, false} {
-		r := coldRig(t, Plain)
+		r := coldRig(t, trust.Plain)
 		r.submit(acquire("x"))
 		r.dial(r.greeting())
-		require.Equal(t, far, r.n.pace.rtt.least())
+		require.Equal(t, far, r.p.pace.rtt.least())
 		r.sends(backend.Hello, backend.Acquire, backend.Check)
 		if !passes {
 			r.mem.Refuse(backend.Hello, errors.New("NOPERM"))
 		}
-		require.Equal(t, passes, r.reply()[0].Answer.Vote == vote.Granted, "the pipeline's own check decides")
+		require.Equal(t, passes, r.reply()[0].Answer.Vote() == vote.Granted, "the pipeline's own check decides")
 	}
 }
 
 func TestADoubtfulSharedGreetingIsRepeated(t *testing.T) {
 	t.Run("it shows a replica", func(t *testing.T) {
-		r := coldRig(t, Plain)
+		r := coldRig(t, trust.Plain)
 		g := r.greeting()
 		g.Reply.Master = false
 		r.submit(acquire("x"))
@@ -89,7 +82,7 @@ func TestADoubtfulSharedGreetingIsRepeated(t *testing.T) {
 		require.True(t, r.p.serves(), "the server was promoted since")
 	})
 	t.Run("the node was down", func(t *testing.T) {
-		r := coldRig(t, Plain)
+		r := coldRig(t, trust.Plain)
 		r.submit(acquire("x"))
 		r.wants(WantDial)
 		r.p.Dialled(io.EOF, nil, r.at())

@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
@@ -16,8 +17,7 @@ import (
 // then, for at most VigilFor. These are the idle dials. The connection check then finds one of three things:
 //
 //   - A stale seal of this deployment. The pipeline writes a new one, as it would for a caller.
-//   - No seal. The pipeline leaves the server alone until the next call: a client that nobody uses may have outdated
-//     settings, and the first seal decides those of the deployment.
+//   - No seal. The server is left alone until the next call (trust.Membership.RecordIdle).
 //   - The same process as before, as after the server's idle timeout. The pipeline hangs up too, and stops dialling.
 //
 // A node that went down in use also gets the idle dials, once nothing needs it (restIfUnneeded). Those never stop, since
@@ -54,9 +54,8 @@ type idleDials struct {
 // HandleHangUp records that the server has closed the connection while that was idle. It does nothing unless idle dials
 // could begin a quarantine sooner; the next batch then finds the connection broken.
 func (p *Pipeline) HandleHangUp(now clock.Moment) {
-	n := p.n
 	// In cache mode the purges keep the connection busy, and notice a restart by themselves.
-	if !p.serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
+	if !p.serves() || !p.Deployment.beginsQuarantines() || p.purgesLedger(now) {
 		return
 	}
 
@@ -65,8 +64,8 @@ func (p *Pipeline) HandleHangUp(now clock.Moment) {
 		return // a call has come meanwhile, so the pipeline reconnects at once
 	}
 
-	n.Deployment.isIdle.Store(true)
-	hasWorkLeft := n.newSeal.needed || p.owed.retries || p.refusal.isOn
+	p.Deployment.RecordIdle()
+	hasWorkLeft := p.trust.Status(now).NeedsSeal || p.owed.retries || p.refusal.isOn
 	if !hasWorkLeft { // otherwise the pipeline dials as after a break
 		p.idleDials = idleDials{isOn: true, pause: firstIdlePause, followsHangUp: true, runID: p.conn.RunID, until: now.Mono + VigilFor}
 		p.planIdleDial(now)
@@ -76,7 +75,7 @@ func (p *Pipeline) HandleHangUp(now clock.Moment) {
 // restIfUnneeded begins the idle dials of a node that has failed again, if nothing needs it. It ends them if something does,
 // such as a call to another bucket.
 func (p *Pipeline) restIfUnneeded(now clock.Moment) {
-	switch isReported := p.failure != nil && !p.n.reports.up; {
+	switch isReported := p.failure != nil && !p.reports.up; {
 	case p.idleDials.followsHangUp:
 	case !isReported || !p.isUnneeded(now):
 		p.idleDials = idleDials{}
@@ -96,20 +95,20 @@ func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d
 // planIdleDial sets the time of the next idle dial, or stops them if VigilFor is over by then.
 func (p *Pipeline) planIdleDial(now clock.Moment) {
 	v := &p.idleDials
-	p.retryAt = now.Mono + p.n.Deployment.jitterIdlePause(v.pause)
+	p.retryAt = now.Mono + p.Deployment.jitterIdlePause(v.pause)
 	v.pause = min(2*v.pause, maxIdlePause)
 	v.stopped = v.followsHangUp && p.retryAt > v.until
 }
 
 // judgeIdleDial decides whether the connection of an idle dial stays, once its connection check has returned.
-func (p *Pipeline) judgeIdleDial() {
+func (p *Pipeline) judgeIdleDial(now clock.Moment) {
 	if !p.idleDials.isOn || p.adopted || !p.serves() {
 		return
 	}
 
 	// A server that has hung up without a restart closes idle connections, and would close this one too.
 	isSameProcess := p.idleDials.followsHangUp && p.conn.RunID == p.idleDials.runID
-	if isSameProcess && !p.n.newSeal.needed {
+	if isSameProcess && !p.trust.Status(now).NeedsSeal {
 		p.idleDials.stopped = true
 		p.isEndingConn = true
 		return
@@ -124,7 +123,7 @@ func (p *Pipeline) endRest(c *Call) {
 
 	// A node that has hung would most likely cost the next calls a timeout, so it stays down unless a quorum needs it.
 	hasHung := p.idleDials.isOn && !p.idleDials.followsHangUp && diag.IsTimeout(p.failure)
-	if hasHung && !c.Patient && !p.n.Deployment.isShortOfVotes.Load() {
+	if hasHung && !c.Patient && !p.Deployment.isShortOfVotes.Load() {
 		p.idleDials = idleDials{}
 		p.mustDial = p.phase == phaseDown
 	}
@@ -161,25 +160,25 @@ func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
 		return
 	}
 
-	d := p.n.Deployment
+	d := p.Deployment
 	d.Demand.RecordCall(now.Mono)
-	p.n.inquiry.hasCallers = p.n.Kind == Bucket
+	p.inquiry.hasCallers = p.Kind == trust.Bucket
 	d.endIdleness(c)
 }
 
 // endIdleness ends the Locker's idleness if one of the calls shows that it is in use.
 func (d *Deployment) endIdleness(calls ...*Call) {
-	if d.isIdle.Load() && slices.ContainsFunc(calls, (*Call).showsUse) {
-		d.isIdle.Store(false)
+	if slices.ContainsFunc(calls, (*Call).showsUse) {
+		d.RecordUse()
 	}
 }
 
 // noteUse keeps the Locker's idleness up to date when b has returned with err. A comparison of the lists may meet a hang-up
 // before the watch does. And another node may have hung up since the calls of this one were submitted.
 func (p *Pipeline) noteUse(b *Batch, err error) {
-	d := p.n.Deployment
+	d := p.Deployment
 	if err != nil && len(b.out) > 0 && !slices.ContainsFunc(b.out, (*Call).showsUse) {
-		d.isIdle.Store(d.beginsQuarantines())
+		d.RecordIdle()
 	}
 	d.endIdleness(b.out...)
 	d.endIdleness(p.queue...)
@@ -205,7 +204,7 @@ func (v *Voter) watchNewConn(w *hangUpWatch) {
 	defer v.mu.Unlock()
 
 	conn, _ := v.conn.(backend.WatchedConn)
-	if conn == nil || conn == w.conn || !v.state.Deployment.HasQuarantine() {
+	if conn == nil || conn == w.conn || !v.pipeline.Deployment.HasQuarantine() {
 		return
 	}
 
@@ -219,7 +218,7 @@ func (v *Voter) beginWatch(w *hangUpWatch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	switch p := &v.state.Pipeline; {
+	switch p := v.pipeline; {
 	case v.conn != w.conn: // the connection has ended; watchNewConn takes care of the next
 	case !p.serves() || len(p.out) > 0:
 		w.timer.Reset(watchEvery)

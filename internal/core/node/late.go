@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file is what a pipeline does when the node timeout elapses. Callers get an error. The connection, the dial or the
@@ -37,7 +37,7 @@ var errLate = diag.ExplainTimeout(os.ErrDeadlineExceeded)
 // fail for it.
 func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	p.silent = true
-	p.n.standing.hasMissedVote = true
+	p.standing.hasMissedVote = true
 
 	// No renewal can use a connection that has not passed its check, so this counts as a late dial.
 	if p.phase == phaseGreeting {
@@ -58,7 +58,7 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 				// must not overtake the undo.
 				p.oweUndo(c, now)
 				b.out[i] = c.abandonedCopy()
-				results = append(results, Result{c, Answer{Vote: vote.Failed, Err: errLate}})
+				results = append(results, Result{c, trust.Failure(errLate)})
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
 	if p.silent {
 		return true
 	}
-	return !b.alone && now.Mono-b.sentAt.Mono > p.n.Timeout
+	return !b.alone && now.Mono-b.sentAt.Mono > p.Timeout
 }
 
 // judgePace records whether the replies to b came in time, and returns the calls that fail if not. After one late batch
@@ -89,11 +89,11 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		return nil
 	}
 
-	switch d := p.n.Deployment; {
+	switch d := p.Deployment; {
 	case p.isUnneeded(now):
 		// Checks in a row would keep the master confirmed, and so cost a slow server the probes of a Locker that is in use.
 		p.paceTestAt = now.Mono + d.jitterIdlePause(maxIdlePause)
-	case p.n.Kind == Bucket && p.n.Patience.IsCrowded():
+	case p.Kind == trust.Bucket && p.Patience.IsCrowded():
 		// Checks in a row from all buckets of all clients would keep the master late for good. A call ends the pause.
 		p.paceTestAt = now.Mono + d.Jitter.Shorten(hedge.CrowdPause)
 	}
@@ -184,7 +184,7 @@ func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 
 	// Each late attempt comes here, so the debt counts for as long as it is owed.
 	if p.owesLastingDelete(now) {
-		p.n.Deployment.Demand.RecordDebt(now.Mono)
+		p.Deployment.Demand.RecordDebt(now.Mono)
 	}
 	return results
 }
@@ -200,8 +200,8 @@ func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
 // failQueued reports the node as down, and appends the queued calls to results as failed, except those that stay
 // queued.
 func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []Result {
-	n := p.n
-	n.observeNoAnswer(now.Instant) // or the seals of other nodes would wait for this node's check
+	p.trust.RecordNoAnswer(now.Instant) // or the seals of other nodes would wait for this node's check
+	p.takeNotices()
 	p.failure = diag.ExplainTimeout(err)
 
 	p.queue = slices.DeleteFunc(p.queue, func(c *Call) bool {
@@ -209,7 +209,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 			return false
 		}
 		p.oweIfNeeded(c, now)
-		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
+		results = append(results, Result{c, trust.Failure(p.failure)})
 		return true
 	})
 
@@ -218,9 +218,9 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 
 	// If only an idle Locker's own dial has failed, no caller has missed the node.
 	if !p.idleDials.isOn {
-		n.reports.up = false
-		n.standing.hasMissedVote = true
-		n.reports.add(Event{Err: p.failure, IsLate: p.serves()})
+		p.reports.up = false
+		p.standing.hasMissedVote = true
+		p.reports.add(Event{Err: p.failure, IsLate: p.serves()})
 	}
 	return results
 }
@@ -239,7 +239,7 @@ func (p *Pipeline) staysQueued(c *Call) bool {
 
 // endStall lets callers use the connection again, after a reply in time or a late confirmation.
 func (p *Pipeline) endStall() {
-	wasDown := p.failure != nil || !p.n.reports.up
+	wasDown := p.failure != nil || !p.reports.up
 	if wasDown && p.serves() && !p.isLate() {
 		p.markUp()
 	}

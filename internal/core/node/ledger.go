@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -11,7 +10,7 @@ import (
 )
 
 // This file looks after the ledger of cache mode, which backend/ledger.go specifies. The ledger has no TTL, so the
-// entries of crashed holders would stay for ever. buildBatch therefore adds a purge now and then. identity.go notices
+// entries of crashed holders would stay for ever. buildBatch therefore adds a purge now and then. Package trust notices
 // the ledger's loss.
 
 // The times between purges. Each purge goes with a closing check, and so uses the ledger and the seal. That protects
@@ -34,56 +33,51 @@ type purging struct {
 	resumes bool // the server lacked the script
 }
 
-// EvictsAnyKey reports whether the server is configured to evict keys that have no TTL, such as the ledger and the seal.
-func EvictsAnyKey(f *backend.Facts) bool {
-	return Evicts(f) && !strings.HasPrefix(f.Policy, "volatile-")
-}
-
 // purgesLedger reports whether this client looks after a ledger. One that only inspects does not.
-func (n *State) purgesLedger() bool {
-	return n.Deployment.LedgerKey != "" && n.Deployment.letsPipelinesSeal()
+func (p *Pipeline) purgesLedger(now clock.Moment) bool {
+	return p.Deployment.LedgerKey != "" && p.trust.Status(now).MayWrite
 }
 
 // isPurgeDue reports whether the next batch purges the ledger. busy says that the batch has callers' calls.
-func (n *State) isPurgeDue(now clock.Moment, busy bool) bool {
-	if busy && now.Mono >= n.purging.due {
-		return n.purgesLedger()
+func (p *Pipeline) isPurgeDue(now clock.Moment, busy bool) bool {
+	if busy && now.Mono >= p.purging.due {
+		return p.purgesLedger(now)
 	}
-	return now.Mono >= n.purging.idle && n.purgesLedger()
+	return now.Mono >= p.purging.idle && p.purgesLedger(now)
 }
 
 // beginPurge returns the call that removes the ledger's expired entries, and plans the next one.
-func (n *State) beginPurge(now clock.Moment) backend.Call {
-	call := backend.Evaluation{Script: purgeScript, Keys: []string{n.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
-	call.Resumed = n.purging.resumes
+func (p *Pipeline) beginPurge(now clock.Moment) backend.Call {
+	call := backend.Evaluation{Script: purgeScript, Keys: []string{p.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
+	call.Resumed = p.purging.resumes
 
-	n.purging = purging{due: now.Mono + purgeEvery, idle: now.Mono + idlePurgeEvery}
+	p.purging = purging{due: now.Mono + purgeEvery, idle: now.Mono + idlePurgeEvery}
 	// If the server may evict the ledger, even an idle client keeps it recently used.
-	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
-		n.purging.idle = n.purging.due
-		if n.newSeal.needed || n.quarantine.left(now.Instant) > 0 {
-			n.purging.idle = now.Mono + quarantinePurgeEvery
+	if p.server.facts.EvictsAnyKey() { //mutant:ColdLedger false
+		p.purging.idle = p.purging.due
+		if p.isInQuarantine(now) {
+			p.purging.idle = now.Mono + quarantinePurgeEvery
 		}
 	}
 	return call
 }
 
 // readPurge plans the next purge for now if this one has left expired entries.
-func (n *State) readPurge(r *backend.Reply, now clock.Moment) {
-	n.purging.resumes = r.NoScript
+func (p *Pipeline) readPurge(r *backend.Reply, now clock.Moment) {
+	p.purging.resumes = r.NoScript
 	if r.Result.Integer == 1 { // the script has stopped at its limit
-		n.purging.due = now.Mono
-		n.purging.idle = now.Mono
+		p.purging.due = now.Mono
+		p.purging.idle = now.Mono
 	}
 }
 
 // MayEvictLedger returns the server's policy if its last connection check showed that it may evict the ledger, and ""
 // otherwise. known is false if there was no such check.
 func (v *Voter) MayEvictLedger() (policy string, known bool) {
-	policy = guarded(v, func(n *Machine, _ clock.Moment) string {
-		known = n.server.known
-		if known && EvictsAnyKey(&n.server.facts) {
-			return cmp.Or(n.server.facts.Policy, "not shown")
+	policy = guarded(v, func(p *Pipeline, _ clock.Moment) string {
+		known = p.server.known
+		if known && p.server.facts.EvictsAnyKey() {
+			return cmp.Or(p.server.facts.Policy, "not shown")
 		}
 		return ""
 	})

@@ -168,7 +168,7 @@ const (
 // whose effect a lost connection may still reverse.
 func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
 	if c.isLastingDelete(now) {
-		p.n.Deployment.Demand.RecordDebt(now.Mono)
+		p.Deployment.Demand.RecordDebt(now.Mono)
 	}
 
 	switch c.Op {
@@ -195,7 +195,7 @@ func (p *Pipeline) oweRelease(c *Call) {
 
 // deleteOf returns the delete that repeats the release c. It returns false if there must be none.
 func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
-	if c.Token == nil || !c.Token.Sent[p.n.Index] {
+	if c.Token == nil || !c.Token.Sent[p.Index] {
 		return d, false
 	}
 	// A later lease may have the same value, and a repeated delete would remove its key (hazard H2).
@@ -207,7 +207,7 @@ func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
 	d = owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
 	d.longUntil = time.Duration(c.Token.LongUntil.Load())
 	//mutant:KeptNot d.keepUntil = 0
-	d.call = p.n.Deployment.restoreCall(c.Token)
+	d.call = p.Deployment.restoreCall(c.Token)
 	if !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
@@ -234,7 +234,7 @@ func (p *Pipeline) rememberLost(c lostConn) {
 func (p *Pipeline) beginOwedRetry(now clock.Moment) {
 	if ds := &p.owed; ds.retries && !p.cleaningUp && now.Mono >= ds.retryAt {
 		ds.retries = false
-		ds.retryAt = now.Mono + p.n.Deployment.Jitter.Shorten(owedRetryEvery)
+		ds.retryAt = now.Mono + p.Deployment.Jitter.Shorten(owedRetryEvery)
 		p.catchesUp = true
 	}
 }
@@ -259,7 +259,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		c := &p.lost[i]
 		c.call = -1
 		if c.ID == 0 { // without an ID it cannot be killed
-			c.until = cmp.Or(c.until, now.Mono+p.n.Deployment.MaxTTL)
+			c.until = cmp.Or(c.until, now.Mono+p.Deployment.MaxTTL)
 			continue
 		}
 		if c.killAt != 0 && now.Mono < c.killAt {
@@ -282,7 +282,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	b.owed = p.putStepsAhead(b.owed)
 	b.owedAt = len(b.Calls)
 	for _, d := range b.owed {
-		b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
+		b.Calls = d.appendCalls(b.Calls, now.Mono, p.Deployment.MaxTTL)
 	}
 
 	// The batch may have had no room for a long delete. Only a catch-up follows beginOwedRetry, so others are spared the search.
@@ -328,13 +328,13 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		if c.call >= 0 {
 			switch r := &b.Replies[c.call]; r.Code {
 			case backend.OK:
-				p.n.server.killRefused = nil
+				p.server.killRefused = nil
 				continue
 			case backend.Error:
-				p.n.server.killRefused = r.Err
+				p.server.killRefused = r.Err
 				c.killAt = now.Mono + owedRetryEvery
 				if c.until == 0 {
-					c.until = now.Mono + p.n.Deployment.MaxTTL
+					c.until = now.Mono + p.Deployment.MaxTTL
 				}
 			}
 		}
@@ -365,7 +365,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		}
 
 		if done && d.until == 0 {
-			d.until = now.Mono + p.n.Deployment.MaxTTL
+			d.until = now.Mono + p.Deployment.MaxTTL
 		}
 		if now.Mono > d.longUntil {
 			d.longUntil = 0 // the long keys have expired, so an idle pipeline need not retry

@@ -3,14 +3,12 @@ package node
 import (
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file is the life cycle of a node's connection, as a state machine without goroutine, socket or clock. Its driver
@@ -55,14 +53,26 @@ const (
 // Step is the next action of a pipeline, with its arguments.
 type Step struct {
 	Want      Want
-	Batch     *Batch   // for WantSend
-	Question  Question // for WantInquiry
-	Cancelled []Result // calls that were answered without being sent
+	Batch     *Batch         // for WantSend
+	Question  trust.Question // for WantInquiry
+	Cancelled []Result       // calls that were answered without being sent
 }
 
 // Pipeline manages the single connection to a node: the calls queued for it, and the batches in flight on it.
 type Pipeline struct {
-	n *State
+	Config
+	trust *trust.State // decides whether the answers count; the pipeline tells it what happens, and cannot change it otherwise
+
+	// What is known about the server, and what has been reported. These outlast the connections.
+	server   server
+	pace     pace
+	reports  reports
+	standing standing
+
+	// When the upkeep is due (upkeep.go).
+	sealBackoff sealBackoff
+	inquiry     inquiry
+	purging     purging
 
 	// phase is where the connection stands. Next begins a dial from phaseCold or phaseDown. Dialled leads on to
 	// phaseGreeting, and markOpen to phaseOpen. markDown leads to phaseDown from any of them. A connection that ends
@@ -107,11 +117,10 @@ type Pipeline struct {
 
 	// What is wrong with the current connection. endConnection clears all of these. Only silent and slow can also end
 	// while the connection stays: silent with the next reply, and slow with a reply that comes in time (late.go).
-	isEndingConn bool  // send nothing more, and close the connection when its batches have returned
-	silent       bool  // the oldest batch in flight has had no reply for the node timeout
-	slow         bool  // the last reply was late
-	broken       bool  // a batch has failed on the connection; implies isEndingConn
-	unfit        error // why the votes still in flight on the connection do not count; implies isEndingConn
+	isEndingConn bool // send nothing more, and close the connection when its batches have returned
+	silent       bool // the oldest batch in flight has had no reply for the node timeout
+	slow         bool // the last reply was late
+	broken       bool // a batch has failed on the connection; implies isEndingConn
 
 	// The dials. Next notes the time and the count of drops when a dial begins. If the count has changed by the time the
 	// connection opens, it may lead to an old master, and is closed at once.
@@ -120,9 +129,11 @@ type Pipeline struct {
 	dropsAtDial int           // drops when the last dial began
 	dialBegan   clock.Instant // when the last dial began
 
-	// The confirmation of the master (failover.go). nextBatch begins one at a time, and Pipeline.confirmed ends it.
-	confirming bool
-	confirmAt  time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
+	// The confirmation of the master (confirm.go). nextBatch begins one at a time, and Pipeline.confirmed ends it.
+	confirming   bool
+	confirmAt    time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
+	lookupBegan  clock.Instant // when the last one began
+	probeWaitEnd time.Duration // monotonic: when a batch stops waiting for a probe; 0 if none waits (probe.go)
 
 	// Whether the node is down for callers (isDownForCallers).
 	// markDown sets backoff when there is no usable connection, and MarkStalled when a
@@ -146,10 +157,13 @@ type Pipeline struct {
 
 	nextExpiry time.Duration // monotonic: nothing in owed or released expires sooner; 0 if nothing will (expiry.go)
 
-	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
+	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (extraWait). Whatever they
 	// had to wait for moves it: a new connection, a confirmation, a batch ahead of them, or their own rerun.
 	progressAt time.Duration
 }
+
+// NewPipeline returns the pipeline of a node that has not been contacted yet.
+func NewPipeline(c Config) *Pipeline { return &Pipeline{Config: c, trust: c.newTrust()} }
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
@@ -161,13 +175,13 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	case p.isDownForCallers() && !p.admitDespiteFailure(c, needsTry, now):
 		// A single break sets no backoff, so calls wait for the dial after it, and fail only once that has failed.
 		p.oweIfNeeded(c, now)
-		return &Answer{Vote: failVote(p.failure), Err: p.failure}
+		return failure(p.failure)
 	case len(p.queue)+p.queuedElsewhere >= maxQueue:
 		p.oweIfNeeded(c, now)
-		return &Answer{Vote: vote.Failed, Err: errQueueFull}
+		return failure(errQueueFull)
 	case c.Op == backend.Acquire:
 		// A grant would not count in quarantine, and would only leave a key to delete.
-		if a := p.n.quarantineAnswer(now); a != nil {
+		if a := p.trust.QuarantineAnswer(now); a != nil {
 			return a
 		}
 	}
@@ -179,11 +193,11 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
-	p.n.address.waitEnd = 0 // limitProbeWait sets it again if a batch still waits
-	if p.idleDials.isOn && p.phase == phaseDown && p.n.Deployment.shouldObserve(p.n.SealIndex) {
+	p.probeWaitEnd = 0 // limitProbeWait sets it again if a batch still waits
+	if p.idleDials.isOn && p.phase == phaseDown && p.trust.Wants(now).IsAwaited {
 		p.mustDial = true // another node cannot be sealed until this one has been checked
 	}
-	p.judgeIdleDial()
+	p.judgeIdleDial(now)
 
 	switch {
 	case p.isEndingConn && len(p.out) == 0:
@@ -219,33 +233,35 @@ func (p *Pipeline) isAboutToDial() bool {
 
 // hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
-	n := p.n
 	if !p.serves() || p.isVoterClosing {
 		return true
 	}
 	if len(p.queue) > 0 || p.catchesUp || p.slow {
 		return true
 	}
-	if n.wantsSeal(now) || p.isAgeLookupDue() || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
+
+	w := p.trust.Wants(now)
+	if p.isSealDue(&w, now) || p.isAgeLookupDue(&w) || w.IsAwaited || p.owed.retries {
 		return true
 	}
 
-	_, later := n.nextUpkeepAt()
+	_, later := p.nextUpkeepAt(&w, now)
 	return later || p.released.checkAt != 0 || p.refusal.isOn
 }
 
 // wakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
 // down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if
 // there is no such time.
-func (p *Pipeline) wakeAt() (time.Duration, bool) {
+func (p *Pipeline) wakeAt(now clock.Moment) (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.isVoterClosing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
 	case p.phase == phaseDown:
 		return p.retryAt, true
-	case p.n.address.waitEnd != 0:
-		return p.n.address.waitEnd, true
+	case p.probeWaitEnd != 0:
+		return p.probeWaitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
-		at, wakes := p.n.nextUpkeepAt()
+		w := p.trust.Wants(now)
+		at, wakes := p.nextUpkeepAt(&w, now)
 		if p.owed.retries && (!wakes || p.owed.retryAt < at) {
 			at = p.owed.retryAt
 			wakes = true
@@ -280,7 +296,7 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	}
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
 		// A node that has timed out stays down until one of its own batches is answered in time.
-		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
+		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.Timeout
 		p.slow = p.isDownForCallers() || wasLate
 		p.adopt(shared, now)
 	}
@@ -297,8 +313,7 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase = phaseOpen
 	p.progressAt = now.Mono
-	p.isEndingConn = p.dropsAtDial != p.drops // the dial may have gone to the old master
-	p.n.seal.passed = false                   // the seal is evaluated again on every connection
+	p.isEndingConn = p.wasDroppedSinceDial()
 	p.catchesUp = true
 
 	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
@@ -307,24 +322,27 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	}
 }
 
+// wasDroppedSinceDial reports whether the master may have changed since the last dial began, which may so have gone to the
+// old one.
+func (p *Pipeline) wasDroppedSinceDial() bool { return p.dropsAtDial != p.drops }
+
 // markUp ends a failure. The deletes that became owed during it are sent next.
 func (p *Pipeline) markUp() {
 	p.backoff = 0
 	p.failure = nil
 	p.catchesUp = true
 
-	if !p.n.reports.up {
-		p.n.reports.up = true
-		p.n.reports.add(Event{Up: true, Refuses: p.refusal.isOn})
+	if !p.reports.up {
+		p.reports.up = true
+		p.reports.add(Event{Up: true, Refuses: p.refusal.isOn})
 	}
 }
 
 // markDown records that the node cannot vote, and appends the queued calls to results as failed. Later calls fail fast
 // until a dial succeeds.
 func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Result {
-	n := p.n
 	if p.phase == phaseOpen {
-		n.Deployment.forgetRunID(n.SealIndex)
+		p.trust.RecordDisconnect()
 		p.dialledAt = now.Mono
 	}
 
@@ -333,10 +351,9 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	return p.failQueued(err, now, results)
 }
 
-// reject closes the connection to a server that cannot vote, and fails the queued calls.
+// reject closes the connection to a server that package trust has rejected, and fails the queued calls.
 func (p *Pipeline) reject(err error, now clock.Moment, results []Result) []Result {
 	p.isEndingConn = true
-	p.unfit = err
 	return p.markDown(err, now, results)
 }
 
@@ -381,14 +398,13 @@ func (p *Pipeline) endConnection() {
 	p.paceTestAt = 0
 	p.broken = false
 	p.adopted = false
-	p.unfit = nil
 
 	if p.isDownForCallers() {
-		p.n.reports.add(Event{GaveUp: true})
+		p.reports.add(Event{GaveUp: true})
 	}
 
 	if p.phase != phaseDown {
-		p.n.Deployment.forgetRunID(p.n.SealIndex)
+		p.trust.RecordDisconnect()
 		p.phase = phaseCold
 		p.mustDial = true
 	}
@@ -440,37 +456,18 @@ func (p *Pipeline) isConnecting() bool {
 	return p.isLate() || underWay || p.isAboutToDial()
 }
 
-// Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to
+// extraWait returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to
 // a single request, so it restarts when the node is connected or confirmed, when a batch that calls were queued behind
 // returns, and when a call is resent. A node that is stalled, or whose last failure was a timeout, gets no extra time,
 // so a hung node costs only one timeout.
-func (p *Pipeline) Patience(now clock.Moment) time.Duration {
+func (p *Pipeline) extraWait(now clock.Moment) time.Duration {
 	switch {
 	case len(p.queue)+p.callsOut+p.delivering == 0, diag.IsTimeout(p.failure), p.isStalled():
 		return 0
 	case p.awaitsStep(now):
-		return p.n.Timeout // a step that is late fails the call
+		return p.Timeout // a step that is late fails the call
 	}
-	return max(0, p.progressAt+p.n.Timeout-now.Mono)
-}
-
-// DropsConn reports whether a server's error means that the connection leads to the wrong server, or to one that is not
-// ready. A new connection may reach a different server.
-func DropsConn(err error) bool {
-	if err == nil {
-		return false
-	}
-	if e, ok := errtype.As[*diag.Slot](err); ok {
-		return e.Moves
-	}
-
-	text := err.Error()
-	for _, word := range [...]string{"READONLY", "LOADING", "MOVED", "CLUSTERDOWN", "MASTERDOWN", "NOAUTH"} {
-		if strings.HasPrefix(text, word) {
-			return true
-		}
-	}
-	return false
+	return max(0, p.progressAt+p.Timeout-now.Mono)
 }
 
 // awaitsStep reports whether queued calls wait for a connection, a confirmation or a late connection's recovery, and

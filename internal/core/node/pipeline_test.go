@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -30,7 +31,6 @@ func at(d time.Duration) clock.Moment {
 // rig drives a pipeline by hand, against a sealed node in memory.
 type rig struct {
 	t       *testing.T
-	n       *Machine
 	p       *Pipeline
 	mem     *memnode.Node
 	session *memnode.Session
@@ -39,26 +39,25 @@ type rig struct {
 }
 
 // sealedConfig seals a node in memory, and returns the Config of a deployment that has only this node.
-func sealedConfig(mem *memnode.Node, kind Kind) Config {
-	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Minute)
+func sealedConfig(mem *memnode.Node, kind trust.Kind) Config {
+	d := NewDeployment(seal.NewSettings([]string{"a"}, seal.Strict, "lock:", time.Minute))
 	mem.Put(d.SealKey, d.Spec(0).Text(0, mem.Replid()), 0)
 	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout}
 }
 
 // coldRig returns a rig that was never connected.
-func coldRig(t *testing.T, kind Kind) *rig {
+func coldRig(t *testing.T, kind trust.Kind) *rig {
 	r := &rig{t: t, now: time.Hour}
 	r.mem = memnode.New("a", func() time.Time { return time.Unix(1_700_000_000, 0).Add(r.now) })
-	r.n = NewMachine(sealedConfig(r.mem, kind))
-	r.p = &r.n.Pipeline
+	r.p = NewPipeline(sealedConfig(r.mem, kind))
 	return r
 }
 
 // newRig returns a rig that serves, over a link with that round trip.
-func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
+func newRig(t *testing.T, kind trust.Kind, trip time.Duration) *rig {
 	t.Helper()
 	r := coldRig(t, kind)
-	if kind != Plain {
+	if kind != trust.Plain {
 		r.vouch()
 	}
 	r.p.mustDial = true
@@ -70,7 +69,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 func (r *rig) at() clock.Moment { return at(r.now) }
 
 func (r *rig) vouch() {
-	r.n.Pipeline.confirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
+	r.p.confirmMaster(trust.MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
 }
 
 func (r *rig) dial(shared *Greeting) {
@@ -163,7 +162,7 @@ func callsOf(results []Result) (calls []*Call) {
 }
 
 func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	calls := []*Call{acquire("a"), acquire("b"), acquire("c"), acquire("newer")}
 	old := r.session
 	r.sendEach(calls[:3]...)
@@ -182,14 +181,14 @@ func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 		require.Equal(t, i < 3, c.Repeated)
 	}
 	for _, res := range r.reply() {
-		require.Equal(t, vote.Granted, res.Answer.Vote)
+		require.Equal(t, vote.Granted, res.Answer.Vote())
 	}
 	require.False(t, r.mem.Alive(old))
 	require.True(t, r.p.IsSettled())
 }
 
 func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	c := acquire("a")
 	r.sendEach(c)
 	require.Empty(t, r.p.Replied(io.EOF, r.at()))
@@ -198,7 +197,7 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 	r.sends()
 	require.Equal(t, []*Call{c}, callsOf(r.p.Replied(io.EOF, r.at())))
 
-	r = newRig(t, Plain, far)
+	r = newRig(t, trust.Plain, far)
 	r.sendEach(acquire("a"), acquire("b"))
 	for range 2 {
 		require.Len(t, r.p.Replied(os.ErrDeadlineExceeded, r.at()), 1)
@@ -206,7 +205,7 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 }
 
 func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	r.sendEach(plainRead())
 	r.p.drop()
 	r.submit(plainRead())
@@ -221,21 +220,21 @@ func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
 }
 
 func TestTheQueueIsBounded(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	held := acquire("a")
 	r.sendEach(held)
 	r.submit(slices.Repeat([]*Call{plainRead()}, maxQueue)...)
-	require.Equal(t, &Answer{Vote: vote.Failed, Err: errQueueFull}, r.p.Submit(release(held), r.at()))
+	require.Equal(t, failure(errQueueFull), r.p.Submit(release(held), r.at()))
 	require.Contains(t, r.p.owed.of, held.Token.ID, "the release is not lost")
 }
 
-// Patience gives a caller up to one more node timeout while the node connects or a call is resent. It gives none if no
+// extraWait gives a caller up to one more node timeout while the node connects or a call is resent. It gives none if no
 // call waits, or after the node has timed out.
 func TestPatience(t *testing.T) {
-	r := coldRig(t, Plain)
+	r := coldRig(t, trust.Plain)
 	left := func(after time.Duration) time.Duration {
 		r.now += after
-		return r.p.Patience(r.at())
+		return r.p.extraWait(r.at())
 	}
 	require.Zero(t, left(0), "no call waits")
 	r.submit(acquire("a"))
@@ -260,4 +259,11 @@ func TestPatience(t *testing.T) {
 	r.wants(WantHangUp)
 	r.wants(WantDial)
 	require.Zero(t, left(0), "a node that hangs costs one timeout")
+}
+
+func ops(calls []backend.Call) (all []backend.Op) {
+	for i := range calls {
+		all = append(all, calls[i].Op)
+	}
+	return all
 }

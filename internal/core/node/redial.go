@@ -28,11 +28,11 @@ func (p *Pipeline) planRedial(now clock.Moment) {
 	// Calls fail until the next dial, so the limit is for how long a server that is back may go unused. A lower limit
 	// costs more dials to a dead server, which 5*firstWait bounds if the node timeout is very short.
 	doubled := max(2*p.backoff, firstWait)
-	limit := min(max(2*p.n.Timeout, 5*firstWait), maxWait)
+	limit := min(max(2*p.Timeout, 5*firstWait), maxWait)
 	p.backoff = min(doubled, limit)
 
 	// The backoff counts from the start of the dial, so that a hung server has a dial waiting when it resumes.
-	p.retryAt = p.dialledAt + p.n.Deployment.Jitter.Shorten(p.backoff)
+	p.retryAt = p.dialledAt + p.Deployment.Jitter.Shorten(p.backoff)
 
 	p.restIfUnneeded(now)
 	if p.idleDials.isOn {
@@ -43,7 +43,7 @@ func (p *Pipeline) planRedial(now clock.Moment) {
 // needsNewTry reports whether c would rather wait for the node than fail by what the last try has found. It must be asked
 // before the call ends the pipeline's rest.
 func (p *Pipeline) needsNewTry(c *Call, now clock.Moment) bool {
-	d := p.n.Deployment
+	d := p.Deployment
 	if c.Patient {
 		return true
 	}
@@ -56,7 +56,7 @@ func (p *Pipeline) needsNewTry(c *Call, now clock.Moment) bool {
 
 	// During a rest the last try may be long past.
 	isResting := p.idleDials.isOn || p.paceTestAt != 0
-	return isResting || d.Demand.HasWokenSince(now.Mono-p.n.Timeout)
+	return isResting || d.Demand.HasWokenSince(now.Mono-p.Timeout)
 }
 
 // admitDespiteFailure reports whether c may wait for a node that is down for callers, and takes one of the EarlyDials if c
@@ -92,7 +92,7 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 // Redial makes a node that is down dial without waiting for its backoff.
 func (v *Voter) Redial() {
 	v.change(func(p *Pipeline) {
-		isDown := p.phase == phaseDown && !p.n.reports.up
+		isDown := p.phase == phaseDown && !p.reports.up
 		p.mustDial = p.mustDial || isDown
 	})
 }
@@ -118,8 +118,8 @@ const (
 
 // Queued returns which calls wait for the node's connection.
 func (v *Voter) Queued() Queued {
-	return guarded(v, func(n *Machine, _ clock.Moment) Queued {
-		switch queue := n.Pipeline.queue; {
+	return guarded(v, func(p *Pipeline, _ clock.Moment) Queued {
+		switch queue := p.queue; {
 		case slices.ContainsFunc(queue, (*Call).servesLease):
 			return LeaseCalls
 		case len(queue) > 0:
@@ -131,7 +131,7 @@ func (v *Voter) Queued() Queued {
 
 // isUnneeded reports whether the Locker rests, and owes the node no delete of a key that may still exist.
 func (p *Pipeline) isUnneeded(now clock.Moment) bool {
-	d := p.n.Deployment
+	d := p.Deployment
 	if len(p.queue) > 0 || d.Demand.Need() != hedge.Resting {
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file makes the release of a long key survive a failover or a restart. A server that has lost writes has also lost
@@ -50,7 +51,6 @@ func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
 // remember records that the server has answered d.
 func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	r := &p.released
-	n := p.n
 	// Only the releases of long keys that have not expired are kept. A short key that comes back expires within the
 	// quarantine.
 	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
@@ -69,9 +69,9 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	p.expireAt(d, d.longUntil)
 
 	// Only the first answer plans a check. A release that was sent again has already reached the next server.
-	failsOverUnannounced := n.Kind == Endpoint || n.Kind == Bucket || n.isProbed()
+	failsOverUnannounced := p.Kind == trust.Endpoint || p.Kind == trust.Bucket || p.isProbed(now)
 	if isFirstAnswer && failsOverUnannounced { //mutant:IdleReleaser false
-		r.checkAt = now.Mono + DeposedFor
+		r.checkAt = now.Mono + trust.DeposedFor
 	}
 }
 
@@ -95,7 +95,7 @@ func withoutOldest(list []*owedDelete) []*owedDelete {
 // learnServer makes the remembered releases due, if a connection check shows another server or history than the last.
 func (p *Pipeline) learnServer(reply *backend.Reply) {
 	r := &p.released
-	replid := bareID(reply.Replid) // an eviction brings no key back
+	replid := trust.BareID(reply.Replid) // an eviction brings no key back
 	if r.runID != reply.Facts.RunID || r.replid != replid {
 		r.runID = reply.Facts.RunID
 		r.replid = replid
@@ -134,8 +134,8 @@ func (r *releasedKeys) isCheckDue(now clock.Moment) bool {
 func (p *Pipeline) beginLastCheck() {
 	p.released.checkAt = 0
 	p.released.checks = true
-	if d := p.n.Deployment; len(p.queue)+len(p.out) == 0 {
-		d.isIdle.Store(d.beginsQuarantines())
+	if len(p.queue)+len(p.out) == 0 {
+		p.Deployment.RecordIdle()
 	}
 }
 
@@ -199,5 +199,5 @@ func (v *Voter) UndeletedKeys(failsOver bool, since time.Duration) map[string]bo
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.state.Pipeline.UndeletedKeys(failsOver, since, clock.Quick(v.clock))
+	return v.pipeline.UndeletedKeys(failsOver, since, clock.Quick(v.clock))
 }

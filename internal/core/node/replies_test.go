@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 var errNoScript = errors.New("NOSCRIPT No matching script")
 
 func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	calls := []*Call{acquire("a"), acquire("b"), acquire("newer")}
 	r.sendEach(calls[:2]...)
 	r.submit(calls[2])
@@ -26,13 +27,13 @@ func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
 		require.Equal(t, want, b.Calls[i].Resumed)
 	}
 	for _, res := range r.reply() {
-		require.Equal(t, vote.Granted, res.Answer.Vote)
+		require.Equal(t, vote.Granted, res.Answer.Vote())
 	}
 }
 
 func TestACallIsNotResumedBehindItsTokensRelease(t *testing.T) {
 	for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
-		r := newRig(t, Plain, far)
+		r := newRig(t, trust.Plain, far)
 		c := acquire("a")
 		c.Op = op
 		r.sendEach(c)
@@ -59,7 +60,7 @@ var undoings = map[string]func(name string) (do, undo *Call){
 func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 	for name, pair := range undoings {
 		t.Run(name+", in its batch", func(t *testing.T) {
-			r := newRig(t, Plain, far)
+			r := newRig(t, trust.Plain, far)
 			do, undo := pair("a")
 			r.submit(do, undo)
 			r.sends()
@@ -68,7 +69,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 		})
 
 		t.Run(name+", in a later batch", func(t *testing.T) {
-			r := newRig(t, Plain, far)
+			r := newRig(t, trust.Plain, far)
 			do, undo := pair("a")
 			r.sendEach(do, plainRead(), undo)
 			results := r.reply(0)
@@ -78,7 +79,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 		})
 
 		t.Run(name+", not sent yet", func(t *testing.T) {
-			r := newRig(t, Plain, far)
+			r := newRig(t, trust.Plain, far)
 			do, undo := pair("a")
 			_, other := pair("b")
 			r.sendEach(do, other)

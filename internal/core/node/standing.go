@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -55,13 +56,12 @@ func (p *Pipeline) queueWriteTest(now clock.Moment) {
 		return
 	}
 
-	test := WriteTest(p.n.Deployment.TryKey)
+	test := WriteTest(p.Deployment.TryKey)
 	p.queue = append(p.queue, &Call{Op: test.Op, Own: &test, isWriteTest: true})
 }
 
-// followAnswer reports what the answer a to c shows about the node's votes. st is the verdict of its closing check.
-func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.Moment) {
-	n := p.n
+// followAnswer reports what the answer a to c shows about the node's votes. verdict is that of its batch.
+func (p *Pipeline) followAnswer(c *Call, a *Answer, verdict *trust.Verdict, now clock.Moment) {
 	if a.Err != nil && diag.RefusesLocks(a.Err) {
 		p.noteRefusal(c, a.Err, now)
 		return
@@ -71,26 +71,26 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 	hasPassed := c.isWriteTest && a.Code != backend.None && !p.isEndingConn // an error that ends the connection is no recovery
 	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}
-		n.reports.wakeOthers = n.reports.wakeOthers || p.siblings.isRefusing() // the siblings that yield
+		p.reports.wakeOthers = p.reports.wakeOthers || p.siblings.isRefusing() // the siblings that yield
 		p.siblings.recordRefusal(false)
 		p.endPacing()
-		if n.reports.up { // otherwise markUp reports the node's return
-			n.reports.add(Event{Accepts: true})
+		if p.reports.up { // otherwise markUp reports the node's return
+			p.reports.add(Event{Accepts: true})
 		}
 	}
 
 	switch {
 	case a.Err != nil && c.needsClosingCheck():
-		n.standing.hasMissedVote = true
+		p.standing.hasMissedVote = true
 		if c.Op == backend.Acquire && isDenial(a) {
-			n.standing.hasDenied = true
-			n.reports.add(Event{Denies: true, Err: a.Err})
+			p.standing.hasDenied = true
+			p.reports.add(Event{Denies: true, Err: a.Err})
 		}
 	case a.Err != nil: // the call was no vote, so its failure shows nothing
-	case n.standing.hasMissedVote && st.ok && p.showsVote(c, a):
-		n.standing.hasMissedVote = false
-		n.standing.hasDenied = false
-		n.reports.add(Event{VotesAgain: true})
+	case p.standing.hasMissedVote && verdict.Counts() && p.showsVote(c, a):
+		p.standing.hasMissedVote = false
+		p.standing.hasDenied = false
+		p.reports.add(Event{VotesAgain: true})
 	}
 }
 
@@ -99,13 +99,13 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 func (p *Pipeline) noteRefusal(c *Call, err error, now clock.Moment) {
 	begins := !p.refusal.isOn
 	if begins {
-		p.refusal = refusal{isOn: true, testAt: now.Mono + p.n.Deployment.Jitter.Shorten(writeTestEvery)}
+		p.refusal = refusal{isOn: true, testAt: now.Mono + p.Deployment.Jitter.Shorten(writeTestEvery)}
 	}
 
 	p.siblings.recordRefusal(true)
-	p.n.standing.hasMissedVote = true
+	p.standing.hasMissedVote = true
 	if begins || c.isWriteTest {
-		p.n.reports.add(Event{Refuses: true, Err: err})
+		p.reports.add(Event{Refuses: true, Err: err})
 	}
 }
 
@@ -113,11 +113,11 @@ func (p *Pipeline) noteRefusal(c *Call, err error, now clock.Moment) {
 // error that ends the connection is reported if the next one fails too, and a Cluster's slots move in normal operation.
 func isDenial(a *Answer) bool {
 	if a.Code != backend.Error {
-		return a.Vote == vote.Misconfigured
+		return a.Vote() == vote.Misconfigured
 	}
 
 	_, isOfSlot := errtype.As[*diag.Slot](a.Err)
-	return !isOfSlot && !DropsConn(a.Reply.Err)
+	return !isOfSlot && !diag.DropsConn(a.Reply.Err)
 }
 
 // showsVote reports whether the answer a to c, whose closing check has passed, shows that the node votes.
@@ -127,7 +127,7 @@ func (p *Pipeline) showsVote(c *Call, a *Answer) bool {
 	}
 
 	// A server that takes no locks may still renew them, and show them as held.
-	needsWrite := p.refusal.isOn || p.n.standing.hasDenied
+	needsWrite := p.refusal.isOn || p.standing.hasDenied
 	switch c.Op {
 	case backend.Acquire, backend.Try:
 		return a.Code == backend.OK || !needsWrite
@@ -142,35 +142,25 @@ func (p *Pipeline) showsVote(c *Call, a *Answer) bool {
 func (s *standing) wantsCheckAfter(c *Call) bool { return s.hasMissedVote && c.Op == backend.Register }
 
 // noteSeal records that the node has a valid seal.
-func (n *State) noteSeal() {
-	n.standing.hasSeal = true
-	n.standing.sealedRun = n.runID()
+func (p *Pipeline) noteSeal() {
+	p.standing.hasSeal = true
+	p.standing.sealedRun = p.server.facts.RunID
 }
 
 // reportStaleSeal is reportLoss for a seal that is no longer valid.
-func (n *State) reportStaleSeal(why string) {
+func (p *Pipeline) reportStaleSeal(why string) {
 	// A first replica or a backup changes the replication ID, and best effort keeps no origin that would explain it.
-	isSameProcess := n.runID() == n.standing.sealedRun
-	if n.Deployment.HasQuarantine() || !isSameProcess {
-		n.reportLoss(Event{Loss: why})
+	isSameProcess := p.server.facts.RunID == p.standing.sealedRun
+	if p.Deployment.HasQuarantine() || !isSameProcess {
+		p.reportLoss(Event{Loss: why})
 	}
 }
 
 // reportLoss reports that the node no longer has the valid seal that this client has seen, once for each such seal.
-func (n *State) reportLoss(loss Event) {
-	if n.standing.hasSeal {
-		n.standing.hasSeal = false
-		n.standing.hasMissedVote = true
-		n.reports.add(loss)
-	}
-}
-
-// reportEarlierLoss reports a loss from before this client's start, as the client gives the node its new seal.
-// Unless another node votes, the deployment may be new, and the callers report the quarantine.
-func (n *State) reportEarlierLoss() {
-	isFirstSeal := n.seal.text == "" && n.sealing.err == nil
-	if isFirstSeal && n.Deployment.hasVoted.Load() {
-		n.standing.hasMissedVote = true
-		n.reports.add(Event{Loss: n.reason.why})
+func (p *Pipeline) reportLoss(loss Event) {
+	if p.standing.hasSeal {
+		p.standing.hasSeal = false
+		p.standing.hasMissedVote = true
+		p.reports.add(loss)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 func TestIsDenial_ExcludesFailoversAndMigrations(t *testing.T) {
@@ -19,7 +20,7 @@ func TestIsDenial_ExcludesFailoversAndMigrations(t *testing.T) {
 }
 
 func TestShowsVote_IgnoresRenewalsOfASlowPipeline(t *testing.T) {
-	p := &NewMachine(Config{}).Pipeline
+	p := coldRig(t, trust.Plain).p
 	for _, p.slow = range []bool{false, true} {
 		require.Equal(t, !p.slow, p.showsVote(&Call{Op: backend.Extend}, &Answer{Code: backend.Mine}))
 	}
@@ -28,7 +29,7 @@ func TestShowsVote_IgnoresRenewalsOfASlowPipeline(t *testing.T) {
 // Close waits for the queue, so on a slow link further tests could keep it from returning.
 func TestPipeline_QueuesNoWriteTestWhileClosing(t *testing.T) {
 	for closing, want := range map[bool]int{false: 1, true: 0} {
-		p := &NewMachine(Config{Deployment: &Deployment{}}).Pipeline
+		p := coldRig(t, trust.Plain).p
 		p.refusal.isOn = true
 		p.isVoterClosing = closing
 

@@ -9,29 +9,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file has the methods of Voter that read or update its state without submitting a call. Most only take the mutex
-// around a method of State or Pipeline. The Locker reads them to decide how long to wait and what to report, and a
-// Follower records its lookups with them.
+// around a method of Pipeline or trust.State. The Locker reads them to decide how long to wait and what to report.
 
 // Config returns the node's configuration.
-func (v *Voter) Config() Config { return v.state.Config }
+func (v *Voter) Config() Config { return v.pipeline.Config }
 
 // Dialer returns the node's dialer.
 func (v *Voter) Dialer() backend.Dialer { return v.dialer }
 
 // Spec returns the settings that the node's seal should have.
-func (v *Voter) Spec() seal.Spec { return v.state.spec() }
+func (v *Voter) Spec() seal.Spec { return v.pipeline.spec() }
 
-// SealCall is State.sealCall.
-func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.sealCall(op) }
+// SealCall is Config.sealCall.
+func (v *Voter) SealCall(op backend.Op) backend.Call { return v.pipeline.sealCall(op) }
 
-// HelloCall is State.helloCall.
-func (v *Voter) HelloCall() backend.Call { return v.state.helloCall() }
+// HelloCall is Config.helloCall.
+func (v *Voter) HelloCall() backend.Call { return v.pipeline.helloCall() }
 
-// ClockAhead is State.clockAhead.
-func (v *Voter) ClockAhead() int64 { return v.state.clockAhead() }
+// ClockAhead returns the node's TIME minus our monotonic clock in µs, or 0 if that is unknown. It takes no mutex.
+func (v *Voter) ClockAhead() int64 { return v.clockAhead.Load() }
 
 // ForKey returns the voter that is responsible for key: its bucket on a Cluster, and v itself otherwise.
 func (v *Voter) ForKey(key string) *Voter {
@@ -50,14 +50,19 @@ func (v *Voter) parts() []*Voter {
 }
 
 // guarded calls f with v's state and v.mu held, and returns its result.
-func guarded[T any](v *Voter, f func(n *Machine, now clock.Moment) T) T {
+func guarded[T any](v *Voter, f func(p *Pipeline, now clock.Moment) T) T {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return f(v.state, clock.Quick(v.clock))
+	return f(v.pipeline, clock.Quick(v.clock))
+}
+
+// status returns what package trust knows of the node.
+func (v *Voter) status() trust.Status {
+	return guarded(v, func(p *Pipeline, now clock.Moment) trust.Status { return p.trust.Status(now) })
 }
 
 // longest returns the maximum of f over v's parts.
-func (v *Voter) longest(f func(n *Machine, now clock.Moment) time.Duration) (d time.Duration) {
+func (v *Voter) longest(f func(p *Pipeline, now clock.Moment) time.Duration) (d time.Duration) {
 	for _, part := range v.parts() {
 		d = max(d, guarded(part, f))
 	}
@@ -66,41 +71,43 @@ func (v *Voter) longest(f func(n *Machine, now clock.Moment) time.Duration) (d t
 
 // RoundTrip returns the node's round-trip time, or the longest of its buckets. It is 0 before the first reply.
 func (v *Voter) RoundTrip() time.Duration {
-	return v.longest(func(n *Machine, _ clock.Moment) time.Duration { return n.pace.rtt.least() })
+	return v.longest(func(p *Pipeline, _ clock.Moment) time.Duration { return p.pace.rtt.least() })
 }
 
-// Patience is [Pipeline.Patience].
+// Patience is Pipeline.extraWait.
 func (v *Voter) Patience() time.Duration {
-	return v.longest(func(n *Machine, now clock.Moment) time.Duration { return n.Pipeline.Patience(now) })
+	return v.longest((*Pipeline).extraWait)
 }
 
-// Quarantine is [State.Quarantine].
-func (v *Voter) Quarantine() time.Duration {
-	return guarded(v, func(n *Machine, _ clock.Moment) time.Duration { return n.Quarantine() })
-}
+// Quarantine returns how long a quarantine of the node lasts if nothing shortens it.
+func (v *Voter) Quarantine() time.Duration { return v.status().LongQuarantine }
 
-// QuarantineAnswer is State.quarantineAnswer.
-func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*Machine).quarantineAnswer) }
+// QuarantineAnswer is [trust.State.QuarantineAnswer].
+func (v *Voter) QuarantineAnswer() *Answer {
+	return guarded(v, func(p *Pipeline, now clock.Moment) *Answer { return p.trust.QuarantineAnswer(now) })
+}
 
 // Quarantined reports whether the node is known to be in quarantine.
 func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
 // WasSent reports whether an acquire or extend of the token may have left a key on the node.
 func (v *Voter) WasSent(t *Token) bool {
-	return guarded(v.ForKey(t.RoutingKey), func(n *Machine, _ clock.Moment) bool { return t.Sent[n.Index] })
+	return guarded(v.ForKey(t.RoutingKey), func(p *Pipeline, _ clock.Moment) bool { return t.Sent[p.Index] })
 }
 
-// IsUnconfirmed is State.isUnconfirmed.
-func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).isUnconfirmed) }
+// IsUnconfirmed is [trust.State.IsUnconfirmed].
+func (v *Voter) IsUnconfirmed() bool {
+	return guarded(v, func(p *Pipeline, now clock.Moment) bool { return p.trust.IsUnconfirmed(now.Instant) })
+}
 
 // IsDown reports whether the node is down for callers, so that most calls fail at once (see [Pipeline.Submit]).
 func (v *Voter) IsDown() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.Pipeline.isDownForCallers() })
+	return guarded(v, func(p *Pipeline, _ clock.Moment) bool { return p.isDownForCallers() })
 }
 
 // Failure returns why the node is down or late, or nil.
 func (v *Voter) Failure() error {
-	return guarded(v, func(n *Machine, _ clock.Moment) error { return n.Pipeline.failure })
+	return guarded(v, func(p *Pipeline, _ clock.Moment) error { return p.failure })
 }
 
 // WhySilent returns the error for a call that the node has not answered in time. If the node is known to be late, that is
@@ -114,16 +121,15 @@ func (v *Voter) WhySilent() error {
 	return diag.ErrSilent
 }
 
-// RunID is State.runID.
+// RunID returns the run_id of the server that the node was last connected to.
 func (v *Voter) RunID() string {
-	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.runID() })
+	return guarded(v, func(p *Pipeline, _ clock.Moment) string { return p.server.facts.RunID })
 }
 
 // IsConnecting reports whether the node is establishing a connection and has not reported its seal on it yet, or has a
 // late connection. It is false for a node that is down.
 func (v *Voter) IsConnecting() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool {
-		p := &n.Pipeline
+	return guarded(v, func(p *Pipeline, _ clock.Moment) bool {
 		if p.isConnecting() && !p.isDownForCallers() {
 			return true
 		}
@@ -139,88 +145,80 @@ func (v *Voter) HasPutOffDeletes() bool {
 		return slices.ContainsFunc(v.buckets.parts, (*Voter).HasPutOffDeletes)
 	}
 
-	return guarded(v, func(n *Machine, _ clock.Moment) bool {
-		p := &n.Pipeline
+	return guarded(v, func(p *Pipeline, _ clock.Moment) bool {
 		hasDelete := func(b *Batch) bool { return slices.ContainsFunc(b.out, (*Call).cleansUp) }
 		owes := len(p.owed.of) > 0 || slices.ContainsFunc(p.queue, (*Call).cleansUp) || slices.ContainsFunc(p.out, hasDelete)
-		return owes && p.isConnecting() && n.Patience.IsCrowded()
+		return owes && p.isConnecting() && p.Patience.IsCrowded()
 	})
 }
 
 // IsInquiring reports whether the first inquiry round may still shorten the node's quarantine.
 func (v *Voter) IsInquiring() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool {
-		return n.isInFirstInquiry() && n.canShortenQuarantine() && n.Pipeline.acceptsSeal()
+	return guarded(v, func(p *Pipeline, now clock.Moment) bool {
+		w := p.trust.Wants(now)
+		return p.inquiry.isInFirstRound(&w) && p.inquiry.hasRoundLeft(&w) && p.acceptsSeal(now)
 	})
 }
 
-// MayHaveCutQuarantine reports whether all the quarantine of the node's seal had passed before it was written
-// (spared.go), or an inquiry round about it has completed. A quarantine that has just failed an attempt may then be
+// MayHaveCutQuarantine reports whether all the quarantine of the node's seal had passed before it was written,
+// or an inquiry round about it has completed. A quarantine that has just failed an attempt may then be
 // over already.
 func (v *Voter) MayHaveCutQuarantine() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool {
-		return n.inquiry.wait > 0 || n.isSparedWhole(n.originOf(n.seal.text))
+	return guarded(v, func(p *Pipeline, now clock.Moment) bool {
+		return p.inquiry.wait > 0 || p.trust.Status(now).WasSparedWhole
 	})
 }
 
-// DueQuarantine is [State.dueQuarantine], or the longest of a Cluster's buckets.
+// DueQuarantine is [trust.State.DueQuarantine], or the longest of a Cluster's buckets.
 func (v *Voter) DueQuarantine() time.Duration {
-	return v.longest((*Machine).dueQuarantine)
+	return v.longest(func(p *Pipeline, now clock.Moment) time.Duration { return p.trust.DueQuarantine(now) })
 }
 
 // AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool {
-		return n.newSeal.needed && n.Pipeline.acceptsSeal()
+	return guarded(v, func(p *Pipeline, now clock.Moment) bool {
+		return p.trust.Status(now).NeedsSeal && p.acceptsSeal(now)
 	})
 }
 
 // NeedsSeal reports whether the last check found that the node needs a seal, and why the last Seal call failed.
 func (v *Voter) NeedsSeal() (needs bool, refused error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.state.newSeal.needed, v.state.sealing.err
+	status := v.status()
+	return status.NeedsSeal, status.SealError
 }
 
-// HelloError is [State.HelloError]. It is nil for a Cluster's vote, whose buckets are checked individually.
+// HelloError is [trust.State.HelloError]. It is nil for a Cluster's vote, whose buckets are checked individually.
 func (v *Voter) HelloError(r *backend.Reply) error {
 	if v.buckets != nil {
 		return nil
 	}
-	return guarded(v, func(n *Machine, _ clock.Moment) error { return n.HelloError(r) })
+	return guarded(v, func(p *Pipeline, _ clock.Moment) error { return p.trust.HelloError(r) })
 }
 
 // KillRefused returns the error with which the server refuses CLIENT KILL, or nil.
 func (v *Voter) KillRefused() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *Machine, _ clock.Moment) error { return n.server.killRefused }); err != nil {
+		if err := guarded(part, func(p *Pipeline, _ clock.Moment) error { return p.server.killRefused }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// UnprovenFor returns how much longer a node with a valid seal does not vote because it may have been replaced in
-// between (term.go, address.go). r is the reply to a check.
+// UnprovenFor is [trust.State.UnprovenFor].
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
-	return guarded(v, func(n *Machine, now clock.Moment) time.Duration {
-		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
-			return n.dueQuarantine(now)
-		}
-		return max(n.unprovenFor(r, now.Instant), n.returnedFor(now.Instant))
-	})
+	return guarded(v, func(p *Pipeline, now clock.Moment) time.Duration { return p.trust.UnprovenFor(r, now) })
 }
 
-// FormatSeal is State.formatSeal, for a seal that is written outside the pipeline, as by Init.
+// FormatSeal is [trust.State.FormatSeal], for a seal that is written outside the pipeline, as by Init.
 func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
-	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.formatSeal(s, at, replid) })
+	return guarded(v, func(p *Pipeline, _ clock.Moment) string { return p.trust.FormatSeal(s, at, replid) })
 }
 
 // RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from Init.
 func (v *Voter) RecordSeal(r *backend.Reply) {
 	v.change(func(p *Pipeline) {
-		p.n.readSealReply(r, clock.Quick(v.clock))
-		p.n.Deployment.forgetForeign(p.n.SealIndex)
+		p.readSealReply(p.trust.ReadManualSeal, r, clock.Quick(v.clock))
 	})
 }
 
@@ -236,26 +234,20 @@ func (v *Voter) Start() {
 // Drop is Pipeline.drop.
 func (v *Voter) Drop() { v.change((*Pipeline).drop) }
 
-// ConfirmMaster is Pipeline.confirmMaster.
-func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
-	v.change(func(p *Pipeline) {
-		p.confirmMaster(m, moved, asked, clock.Quick(v.clock))
-		if moved {
-			p.drop()
-			p.n.reports.add(Event{Moved: true})
+// TestModeError returns the reason why test mode refuses the node, or nil.
+func (v *Voter) TestModeError() error {
+	for _, part := range v.parts() {
+		if err := part.status().TestModeError; err != nil {
+			return err
 		}
-	})
+	}
+	return nil
 }
 
-// RecordReplaced records that the master old was replaced, and starts asking whether it has stepped down. An empty
-// old.ID means the server that was connected last. newMaster is the ID of its successor, or "" if that is not known
-// yet.
-func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
-	v.change(func(p *Pipeline) {
-		if old.ID == "" {
-			old.ID = p.n.runID()
-		}
-		p.n.predecessors.Add(old, newMaster)
-	})
-	v.askOldMasters() // outside change, since it takes v.mu
+// MayProveHandover reports whether the node needs a new seal, whose quarantine an inquiry may then end at once.
+func (v *Voter) MayProveHandover() bool { return v.status().MayProveHandover }
+
+// AwaitsCut reports whether the pipeline is about to cut a quarantine that a step of the server's clock has lengthened.
+func (v *Voter) AwaitsCut() bool {
+	return guarded(v, func(p *Pipeline, now clock.Moment) bool { return p.trust.Status(now).AwaitsCut && p.acceptsSeal(now) })
 }

@@ -40,13 +40,13 @@ type serverProcess struct {
 }
 
 // learnProcess notes whether the connection check r shows another process than the last. One that has lost its data counts
-// as another. learnProcess must precede learnHello, which takes on the seal in r.
-func (p *Pipeline) learnProcess(r *backend.Reply) {
+// as another. knownSeal is the seal that the node had before r.
+func (p *Pipeline) learnProcess(r *backend.Reply, knownSeal string) {
 	// The seal goes with the data, and another client's new one has another time. Without a run_id nothing else shows a
 	// restart.
 	isSame := r.Facts.RunID == p.process.runID
-	if known := p.n.seal.text; known != "" {
-		isSame = isSame && r.Seal == known
+	if knownSeal != "" {
+		isSame = isSame && r.Seal == knownSeal
 	} else {
 		isSame = isSame && r.Facts.RunID != ""
 	}
@@ -96,7 +96,7 @@ func (p *Pipeline) traceDelete(t *DeleteTrace, replies []backend.Reply, now cloc
 // A later round of the release could tell neither.
 func (p *Pipeline) isAbsenceHarmless(t *DeleteTrace, now clock.Moment) bool {
 	mayHaveExpired := now.Mono >= t.ValidUntil //mutant:ExpiryIsLoss false
-	return mayHaveExpired || p.n.quarantineAnswer(now) != nil
+	return mayHaveExpired || p.trust.QuarantineAnswer(now) != nil
 }
 
 // mayHaveDeleted reports whether an earlier delete without a result explains why the server lacks the key.
@@ -106,7 +106,7 @@ func (p *Pipeline) mayHaveDeleted(t *DeleteTrace) bool {
 	}
 
 	// Another process may have lost the key instead. That is harmless only if a quarantine has kept others from its vote.
-	isProtected := p.n.Deployment.HasQuarantine() && !t.HasGap //mutant:RestartExcused true
+	isProtected := p.Deployment.HasQuarantine() && !t.HasGap //mutant:RestartExcused true
 	return t.process == p.process.number || isProtected
 }
 

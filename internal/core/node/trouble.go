@@ -7,19 +7,18 @@ import "github.com/redlock-go/redlock/internal/core/clock"
 
 // isTroubled reports whether the node is slow or down, refuses writes or is in quarantine.
 func (p *Pipeline) isTroubled(now clock.Moment) bool {
-	n := p.n
-	if p.slow || p.failure != nil || p.refusal.isOn || n.standing.hasDenied {
+	if p.slow || p.failure != nil || p.refusal.isOn || p.standing.hasDenied {
 		return true
 	}
-	return n.newSeal.needed || n.quarantine.left(now.Instant) > 0
+	return p.isInQuarantine(now)
 }
 
 // reportTrouble tells the Deployment if the node's trouble has begun or ended. v.mu must be held.
 func (v *Voter) reportTrouble(now clock.Moment) {
-	isTroubled := v.state.Pipeline.isTroubled(now)
+	isTroubled := v.pipeline.isTroubled(now)
 	if isTroubled != v.isTroubled {
 		v.isTroubled = isTroubled
-		v.state.Deployment.recordTrouble(v.state.Config, isTroubled)
+		v.pipeline.Deployment.recordTrouble(v.pipeline.Config, isTroubled)
 	}
 }
 
@@ -45,4 +44,10 @@ func (d *Deployment) recordTrouble(c Config, isTroubled bool) {
 
 	othersAreQuorum := 2*(d.N-len(troubledVotes)) > d.N
 	d.isShortOfVotes.Store(!othersAreQuorum)
+}
+
+// isInQuarantine reports whether the node's quarantine runs, or is about to begin.
+func (p *Pipeline) isInQuarantine(now clock.Moment) bool {
+	status := p.trust.Status(now)
+	return status.NeedsSeal || status.QuarantineLeft > 0
 }

@@ -71,5 +71,5 @@ func (v *Voter) OpenUndos() map[string]bool {
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.state.Pipeline.openUndos()
+	return v.pipeline.openUndos()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 func undo() *Call {
@@ -18,7 +19,7 @@ func undo() *Call {
 }
 
 func TestAnUndoInFlightIsOwedAheadOfItsRelease(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	r.sendEach(undo())
 	r.submit(sentRelease("a", 0))
 	r.p.MarkSilent(r.at())
@@ -31,7 +32,7 @@ func TestAnUndoInFlightIsOwedAheadOfItsRelease(t *testing.T) {
 }
 
 func TestASlowConnectionCarriesAnUndoAheadOfItsRelease(t *testing.T) {
-	r := newRig(t, Plain, far)
+	r := newRig(t, trust.Plain, far)
 	r.p.slow = true
 	r.p.MarkStalled(errLate, r.at())
 
@@ -40,7 +41,7 @@ func TestASlowConnectionCarriesAnUndoAheadOfItsRelease(t *testing.T) {
 }
 
 func TestAnOwedUndoExpires(t *testing.T) {
-	r := newRig(t, Plain, near)
+	r := newRig(t, trust.Plain, near)
 	r.p.oweUndo(undo(), r.at())
 
 	r.p.dropExpired(at(r.now + undoFor - 1))

@@ -12,10 +12,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file connects a node's state machines to the real world. The Voter guards them with a mutex, performs the
+// This file connects a node's Pipeline to the real world. The Voter guards it with a mutex, performs the
 // pipeline's steps on a real connection, and delivers the answers. One goroutine at a time drives the pipeline: it dials
 // and sends. On a near link it also reads the replies. Otherwise a second goroutine reads while batches are in flight.
 
@@ -29,10 +29,11 @@ type Voter struct {
 	buckets  *buckets // for a Cluster's vote; nil for any other node
 	partOf   *buckets // for a bucket: its vote
 
-	// These can be read without mu. The first two are copies of the state, made by update and at a hang-up.
-	// receive sets the third.
+	// These can be read without mu. The first three are copies of the state, made by update and at a hang-up.
+	// receive sets the fourth.
 	serves      atomic.Bool // the pipeline is open and has no failure; not the same as Pipeline.serves
 	needsSeal   atomic.Bool
+	clockAhead  atomic.Int64
 	lostRenewal atomic.Bool // the connection of the last extend ended before its reply
 	usage       usage       // of a bucket; changes only under mu (bounds.go)
 
@@ -42,8 +43,8 @@ type Voter struct {
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu         sync.Mutex // guards the fields below, except state.Config
-	state      *Machine
+	mu         sync.Mutex // guards the fields below, except pipeline.Config
+	pipeline   *Pipeline
 	expiry     expiryTimer
 	isTroubled bool // as the Deployment was last told
 
@@ -78,26 +79,26 @@ type Watcher struct {
 	OnNeedsSeal func()              // the node needs a seal; may be nil
 }
 
-// Follower finds the current master of a node. It is the Dialer of every node that is not [Plain].
+// Follower finds the current master of a node. It is the Dialer of every node that is not [trust.Plain].
 type Follower interface {
 	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch, RecordProbe or Drop.
 	Confirm(ctx context.Context, timeout time.Duration) error
 	// HasSteppedDown reports whether an old master has stepped down, or is in fact the current master.
-	HasSteppedDown(ctx context.Context, old OldMaster, timeout time.Duration) bool
+	HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool
 	// Peers queries the master and the other servers of its group for an inquiry.
-	Peers(ctx context.Context, q Question, timeout time.Duration) Peers
+	Peers(ctx context.Context, q trust.Question, timeout time.Duration) trust.Peers
 }
 
 // NewVoter returns a Voter, which connects when its first call is submitted.
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
-	v := &Voter{state: NewMachine(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
+	v := &Voter{pipeline: NewPipeline(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
 	v.follower, _ = d.(Follower)
 	v.dials.Patience = c.Patience
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
 
-// SetFollower gives a [Plain] node its Follower. It must be called before the first call is submitted.
+// SetFollower gives a [trust.Plain] node its Follower. It must be called before the first call is submitted.
 func (v *Voter) SetFollower(f Follower) { v.follower = f }
 
 // Submit queues a call, whose answer goes to its Sink, possibly before Submit returns. If inline is set and the node is
@@ -156,9 +157,9 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	p := &v.state.Pipeline
+	p := v.pipeline
 	if p.isVoterClosing {
-		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
+		return failure(diag.ErrClosed), false, false
 	}
 
 	a = p.Submit(c, now)
@@ -174,7 +175,7 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 
 // canDriveInline reports whether the connection is idle and quick enough for a caller to drive. v.mu must be held.
 func (v *Voter) canDriveInline() bool {
-	p := &v.state.Pipeline
+	p := v.pipeline
 	if !p.serves() || v.busy || v.receiving {
 		return false
 	}
@@ -207,7 +208,7 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	p := &v.state.Pipeline
+	p := v.pipeline
 	f(p)
 	v.account()
 	v.reportTrouble(clock.Quick(v.clock))
@@ -323,7 +324,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	p := &v.state.Pipeline
+	p := v.pipeline
 	now := clock.Quick(v.clock)
 	if !inline || !stepped {
 		t.Step = p.Next(now)
@@ -360,7 +361,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		v.driven = false
 		t.idle = true
 		t.wake = clock.Longest
-		if at, ok := p.wakeAt(); ok {
+		if at, ok := p.wakeAt(now); ok {
 			t.wake = at - now.Mono
 		}
 	case WantDial: // drive dials, without the mutex
@@ -387,7 +388,7 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 
 	// A caller must return at the node timeout, and Receive would wait for a late reply.
 	if reads && inline {
-		reads = conn.(backend.AwaitingConn).Await(v.state.Timeout)
+		reads = conn.(backend.AwaitingConn).Await(v.pipeline.Timeout)
 	}
 	if reads {
 		v.receive(conn, b)
@@ -420,7 +421,7 @@ func (v *Voter) takeUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	p := &v.state.Pipeline
+	p := v.pipeline
 	if v.unread == 0 || p.hasWork(clock.Quick(v.clock)) {
 		v.wakeDriver()
 	}
@@ -449,23 +450,25 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	// The results point into b, so it can be reused only after update has delivered them.
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.state.Pipeline.delivering--
-	v.state.Pipeline.recycle(b)
+	v.pipeline.delivering--
+	v.pipeline.recycle(b)
 }
 
 // update calls f with v.mu held. It then delivers f's results and reports the pending events to the watcher. Unlike
 // change, it does not wake the pipeline.
 func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
-	n := v.state
+	p := v.pipeline
 	now := clock.Quick(v.clock)
-	results := f(&n.Pipeline, now)
+	results := f(p, now)
 	v.account()
 	v.reportTrouble(now)
 	v.abortIfDue()
-	pending := n.reports.isPending()
-	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)
-	v.needsSeal.Store(n.newSeal.needed)
+	pending := p.reports.isPending()
+	status := p.trust.Status(now)
+	v.serves.Store(p.phase == phaseOpen && p.failure == nil)
+	v.needsSeal.Store(status.NeedsSeal)
+	v.clockAhead.Store(status.ClockAhead)
 	v.mu.Unlock()
 
 	// The rest runs without the mutex, since sinks and watchers may call the Voter again.
@@ -486,11 +489,11 @@ func (v *Voter) reportEvents() (reported bool) {
 	var wakeOthers bool
 	v.mu.Lock()
 	if !v.reporting {
-		events, wakeOthers = v.state.TakeEvents()
+		events, wakeOthers = v.pipeline.TakeEvents()
 		reported = len(events) > 0 || wakeOthers
 		v.reporting = reported
 	}
-	closing := v.state.Pipeline.isVoterClosing
+	closing := v.pipeline.isVoterClosing
 	v.mu.Unlock()
 	if !reported {
 		return false
@@ -525,41 +528,6 @@ func (v *Voter) notifyNeedsSeal() {
 	}
 }
 
-// confirm performs a WantConfirm.
-func (v *Voter) confirm() {
-	err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.state.Timeout)
-	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.confirmed(err, now) })
-	v.Notify()
-}
-
-// askPeers performs a WantInquiry.
-func (v *Voter) askPeers(q Question) {
-	var peers Peers
-	if v.follower != nil {
-		peers = v.follower.Peers(v.ctx, q, v.state.Timeout)
-	}
-	v.change(func(p *Pipeline) { p.inquired(q, peers, clock.Quick(v.clock)) })
-}
-
-// askOldMasters asks the replaced masters whether they have stepped down, at most once a second.
-func (v *Voter) askOldMasters() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-
-	if v.follower == nil || v.state.Pipeline.isVoterClosing {
-		return
-	}
-
-	for _, old := range v.state.predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
-		v.wg.Go(func() {
-			hasSteppedDown := v.follower.HasSteppedDown(hedge.Patient(v.ctx), old, v.state.Timeout)
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			v.state.predecessors.EndQuery(old, hasSteppedDown)
-		})
-	}
-}
-
 // Close closes the connection and waits for the Voter's goroutines. Calls queued on a working connection are still sent,
 // so that a process that exits right after a failed attempt or a Release leaves no keys behind. A dial is aborted, and
 // so is a connection that is or falls silent.
@@ -589,7 +557,7 @@ func (v *Voter) Close() {
 // The pipeline then stays claimed permanently.
 func (v *Voter) finish() bool {
 	v.mu.Lock()
-	p := &v.state.Pipeline
+	p := v.pipeline
 	if !p.isVoterClosing || v.driven || v.receiving {
 		v.mu.Unlock()
 		return false
@@ -606,7 +574,7 @@ func (v *Voter) finish() bool {
 	v.mu.Unlock()
 
 	for _, c := range left {
-		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})
+		deliver(c, failure(diag.ErrClosed))
 	}
 	if conn != nil {
 		conn.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -54,9 +55,9 @@ func newVoterRig(t *testing.T, trip time.Duration, names ...string) *voterRig {
 	mem := memnode.New("a", nil)
 	mem.Delay(trip)
 	s := &voterRig{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}
-	c := sealedConfig(mem, Plain)
+	c := sealedConfig(mem, trust.Plain)
 	if names != nil {
-		c.Deployment = NewDeployment(names, seal.Strict, "lock:", time.Minute)
+		c.Deployment = NewDeployment(seal.NewSettings(names, seal.Strict, "lock:", time.Minute))
 	}
 	s.v = NewVoter(c, s, clock.System(), Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
 	t.Cleanup(s.v.Close)
@@ -92,7 +93,7 @@ func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 			second.Sink = answered(func(a *Answer) { s.answers <- *a })
 			first.Sink = answered(func(*Answer) { s.v.Submit(second, clock.Quick(s.v.clock), true) })
 			s.submit(first)
-			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.Equal(t, vote.Granted, (<-s.answers).Vote())
 			require.EqualValues(t, 1, s.dials.Load())
 		})
 	}
@@ -114,11 +115,11 @@ func TestACallerWaitsWhileItsAnswerIsDelivered(t *testing.T) {
 
 func TestVoter_DoesNotYieldForASingleCall(t *testing.T) {
 	for calls, gathers := range map[int]bool{1: false, 2: true} {
-		r := newRig(t, Plain, near)
+		r := newRig(t, trust.Plain, near)
 		for range calls {
 			r.submit(plainRead())
 		}
-		v := &Voter{state: r.n, clock: clock.System()}
+		v := &Voter{pipeline: r.p, clock: clock.System()}
 		require.Equal(t, gathers, v.nextTask(false, false).yields)
 	}
 }
@@ -133,7 +134,7 @@ func TestCallsToAFarNodeTakeOneRoundTripEach(t *testing.T) {
 			s.submit(acquire(fmt.Sprint(i)))
 		}
 		for i := range 5 {
-			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.Equal(t, vote.Granted, (<-s.answers).Vote())
 			require.Equal(t, far+time.Duration(i+1)*time.Millisecond, time.Since(began))
 		}
 	})
@@ -161,7 +162,7 @@ func TestCloseAbortsTheDial(t *testing.T) {
 }
 
 func TestCloseAbortsTheConnectionCheck(t *testing.T) {
-	require.Equal(t, vote.Failed, closedAfter(t, far+far/2).Vote)
+	require.Equal(t, vote.Failed, closedAfter(t, far+far/2).Vote())
 }
 
 // A connection check that Close has aborted says nothing of the node.
@@ -179,7 +180,7 @@ func TestCloseLetsBatchesInFlightAndWaitingCallsEnd(t *testing.T) {
 			s.submit(release(c))
 			s.v.Close()
 			require.Len(t, s.answers, 2)
-			require.Equal(t, vote.Granted, (<-s.answers).Vote)
+			require.Equal(t, vote.Granted, (<-s.answers).Vote())
 			require.Equal(t, backend.Deleted, (<-s.answers).Code)
 			require.Zero(t, s.open.Load())
 

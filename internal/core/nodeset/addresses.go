@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
@@ -28,7 +28,7 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
-		case v.Config().Kind != node.Plain: // the other kinds look up their current master
+		case v.Config().Kind != trust.Plain: // the other kinds look up their current master
 		case v.Serves():
 			wg.Go(func() { many[i], errs[i] = s.probeAddress(ctx, i) })
 		default:

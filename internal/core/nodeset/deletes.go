@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file lets Shutdown and Close wait for two kinds of clean-up, which nobody else would send after the exit. One is
@@ -25,7 +26,7 @@ const deletePoll = 50 * time.Millisecond
 func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 	// A failover can bring back a key that only the old master has deleted. That concerns only recent releases: an
 	// earlier one has reached the replicas, or the old master had stopped taking writes.
-	since := clock.Quick(s.Clock).Mono - node.DeposedFor
+	since := clock.Quick(s.Clock).Mono - trust.DeposedFor
 	var atRisk []*groupAtRisk
 	for _, w := range s.Groups {
 		// With true, the keys that were released since then count as undeleted, as they do during a failover.

@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file publishes a Locker's list on its nodes, and warns about clients that use a different list (see lists.go).
@@ -295,7 +296,7 @@ const OneListAdvice = "give every client the same list of nodes, or a different 
 // CanListsDiffer reports whether a client could share some of our nodes but not all. That is impossible with a single
 // node, or if all votes are in one Cluster.
 func (s *Set) CanListsDiffer() bool {
-	isOutsideCluster := func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }
+	isOutsideCluster := func(v *node.Voter) bool { return v.Config().Kind != trust.Bucket }
 	allInOneCluster := len(s.Owners) == 1 && !slices.ContainsFunc(s.Voters, isOutsideCluster)
 	return len(s.Voters) > 1 && !allInOneCluster
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file has the only code that reads a server's whole keyspace, which other applications may make arbitrarily
@@ -127,7 +128,7 @@ type walk struct {
 // walks returns a walk for each server. A node fails at once if one of its buckets has no known master.
 func (sc *scan) walks() (all []*walk) {
 	for _, v := range sc.Voters {
-		if v.Config().Kind != node.Bucket {
+		if v.Config().Kind != trust.Bucket {
 			all = append(all, &walk{scan: sc, sealSites: []*node.Voter{v}})
 		}
 	}
@@ -228,7 +229,7 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	case r[0].Err != nil:
 		return diag.Explain(r[0].Err), nil
 	case !r[0].Master && !r[0].Roleless:
-		return nil, node.ErrReplica
+		return nil, trust.ErrReplica
 	}
 	trip := time.Since(began)
 

@@ -36,7 +36,7 @@ func (s *Set) isSealPending() bool {
 	if slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) {
 		return true
 	}
-	if slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() {
+	if slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.Survey().SealsSoon {
 		return true
 	}
 

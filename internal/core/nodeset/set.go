@@ -17,7 +17,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file builds and closes a Set, and has the request on which the other files rest: send a call to several nodes,
@@ -36,6 +38,7 @@ type Settings struct {
 	Bucket   string // the client's default for WithBucket
 	MaxTTL   time.Duration
 	List     int           // the list version
+	ListSize int           // how many nodes the list has, if the Set has only some of them; else 0
 	Timeout  time.Duration // the node timeout
 	Clock    clock.Source
 	Reader   diag.Reader // selects the wording of advice
@@ -132,15 +135,17 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 		}
 	}
 
-	d := node.NewDeployment(names, set.Mode, set.Prefix, set.MaxTTL)
-	d.N = len(nodes)
-	d.List = set.List
-	d.Reader = set.Reader
+	settings := seal.NewSettings(names, set.Mode, set.Prefix, set.MaxTTL)
+	settings.N = cmp.Or(set.ListSize, len(nodes))
+	settings.List = set.List
+	settings.Reader = set.Reader
+	if len(clusters) > 0 {
+		settings.Groups = groups
+	}
+
+	d := node.NewDeployment(settings)
 	d.Demand = hedge.NewDemand(set.Clock, set.Holds)
 	d.Jitter = hedge.NewJitter()
-	if len(clusters) > 0 {
-		d.Groups = groups
-	}
 	return d
 }
 
@@ -438,7 +443,7 @@ func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.P
 // VoterFor returns the voter of node i that handles the named lock. For a Cluster's vote that is the voter of the
 // lock's bucket.
 func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
-	if s.Voters[i].Config().Kind != node.Bucket {
+	if s.Voters[i].Config().Kind != trust.Bucket {
 		return s.Voters[i]
 	}
 	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file asks whether the nodes vote, and why not. Health, Check, top and the notices of the command all ask here. The
@@ -24,6 +25,6 @@ func (s *Set) AskVotes(ctx context.Context, routingKey string) ([]node.Answer, e
 
 // AskVotesOf is like [Set.AskVotes], but asks the given elements of s.SealSites.
 func (s *Set) AskVotesOf(ctx context.Context, voters []*node.Voter) ([]node.Answer, error) {
-	test := node.WriteTest(s.Prefix + node.NewID()) // no lock has that key, but it needs the rights of one
+	test := node.WriteTest(s.Prefix + token.NewID()) // no lock has that key, but it needs the rights of one
 	return s.AskOf(ctx, voters, nil, func(int) backend.Call { return test })
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -15,18 +16,18 @@ import (
 // so that none has a quorum. One of them then goes on, and asks again for the votes that the others give back.
 
 // RecordVote records the answer of node i to the acquire, and returns the round's verdict.
-func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
+func (s *State) RecordVote(i int, a *trust.Answer) vote.Verdict {
 	// A vote may arrive after the win, and must not overwrite the node's answer to a later round.
 	if s.Phase == Acquiring {
 		s.Nodes[i].Err = a.Err
 		s.Nodes[i].Code = a.Code
-		if a.Vote == vote.Held && a.Reply != nil {
+		if a.Vote() == vote.Held && a.Reply != nil {
 			s.recordRefusal(i, a.Reply)
 		}
 	}
 
 	// A refusal stays a refusal even if the attempt has the turn in the queue: a wake-up or a reservation is no vote.
-	v := a.Vote
+	v := a.Vote()
 	//mutant:ReservedVote if v == vote.Held && s.Turn != nil && s.Turn.Who != "" { v = vote.Granted }
 
 	// A refusal that arrives after the win leaves the lease without this node, so an early extend tries to set the key

@@ -6,9 +6,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/token"
-	"github.com/redlock-go/redlock/internal/core/vote"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file has the rules that serve only package redsync. Its locks are known by their value, so another process may
@@ -23,21 +22,8 @@ func (s *State) TakeValue(terms *token.ByValue) {
 	s.OnlyMine = !terms.SetsAgain
 }
 
-// AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
-// in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
-func AdoptionVote(a *vote.Answer) *vote.Answer {
-	switch {
-	case a.Err != nil:
-		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
-	case a.Quarantined: //mutant:AdoptsInQuarantine false
-		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
-	case a.Code == backend.Mine, a.Code == backend.Readded:
-		return &vote.Answer{Code: a.Code, Vote: vote.Granted}
-	case a.Code == backend.Other, a.Code == backend.Broken:
-		return &vote.Answer{Code: a.Code, Vote: vote.Held}
-	}
-	return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
-}
+// AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value.
+func AdoptionVote(a *trust.Answer) *trust.Answer { return a.AsAdoption(extendError(a.Code)) }
 
 // TrustsExpiry reports whether the lease is long, and valid for its whole TTL.
 func (s *State) TrustsExpiry() bool { return s.Long != nil && s.Long.TrustsExpiry }

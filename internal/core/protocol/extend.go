@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -172,7 +173,7 @@ func (s *State) AskAgain(now clock.Moment) (nodes []int) {
 // RecordExtend records the answer of node i to extend round seq. It returns ExtendOpen unless this answer decides the
 // round. For a long lock of package redsync, an answer after the decision may still return ExtendLost. After
 // ExtendFailed the caller must set ExtendErr, or late answers would count as those of a successful round.
-func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment) ExtendOutcome {
+func (s *State) RecordExtend(i int, seq uint32, a *trust.Answer, now clock.Moment) ExtendOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Held {
 		return ExtendOpen
@@ -223,12 +224,12 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 }
 
 // isUnbacked reports whether the node answered in quarantine, and no earlier vote of it is still valid.
-func (n *Node) isUnbacked(a *vote.Answer, now clock.Instant) bool {
+func (n *Node) isUnbacked(a *trust.Answer, now clock.Instant) bool {
 	return a.Quarantined && !n.Backing.Lasts(now) //mutant:UnbackedRenewal false
 }
 
 // whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
-func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
+func (s *State) whyUncounted(i int, a *trust.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
 	case a.Err != nil && !n.Backing.outlasts(a.OldMaster, now):
 		// The only error that is forgiven is that of a replaced master whose votes end before our key there does.

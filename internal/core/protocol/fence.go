@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -31,7 +32,7 @@ func (s *State) AskForFence(n int, quarantine time.Duration) {
 
 // castFenced records a vote in a round with a fencing token. Whether a vote counts depends on all the answers, because
 // a node whose clock or counter is far from the others' does not vote.
-func (s *State) castFenced(i int, v vote.Vote, a *vote.Answer) vote.Verdict {
+func (s *State) castFenced(i int, v vote.Vote, a *trust.Answer) vote.Verdict {
 	// A lost round needs the answer too, since it may be reopened after a split vote.
 	if s.Round.Verdict != vote.Won {
 		s.Fence.RecordAnswer(i, v, a)
@@ -79,7 +80,7 @@ func (s *State) SettleFence() bool {
 }
 
 // RecordWriteBack records the answer of node i to the write-back, and returns the verdict of that round.
-func (s *State) RecordWriteBack(i int, a *vote.Answer) vote.Verdict {
+func (s *State) RecordWriteBack(i int, a *trust.Answer) vote.Verdict {
 	f := s.Fence
 	v := vote.Failed
 	switch {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -47,7 +48,7 @@ func (s *State) BeginRelease() uint32 {
 
 // RecordRelease records the answer of node i to release round seq, and returns the round's outcome. Gone means
 // that no delete of ours has removed the key: a node's pipeline answers Deleted if an earlier one may have.
-func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome {
+func (s *State) RecordRelease(i int, seq uint32, a *trust.Answer) ReleaseOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Releasing || seq != s.Seq {
 		return ReleaseOpen

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // Address is the [node.Follower] of a plain node. DNS or a proxy may move such an address while the voter stays
@@ -64,14 +65,14 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 // because the voter limits how long calls wait. It opens no further connection beside a late one, since TLS handshakes
 // may be what makes the server slow.
 func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
-	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), node.ProbeLimit)
+	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), trust.ProbeLimit)
 	defer cancel()
 	return a.Probe(ctx, func(string) {})
 }
 
 // HasSteppedDown asks a master from which the address has moved away, over the kept connection, and reports whether it has
 // stepped down.
-func (a *Address) HasSteppedDown(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+func (a *Address) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool {
 	conn, ok := a.endpoint.lend(old.ID)
 	defer conn.Close()
 	if !ok {
@@ -89,7 +90,9 @@ func (a *Address) HasSteppedDown(ctx context.Context, old node.OldMaster, timeou
 
 // Peers queries no server. A plain address has no term, so other servers cannot prove that its quarantine
 // may end early. The voter only rereads the seal, in case another client has shortened the quarantine.
-func (*Address) Peers(context.Context, node.Question, time.Duration) node.Peers { return node.Peers{} }
+func (*Address) Peers(context.Context, trust.Question, time.Duration) trust.Peers {
+	return trust.Peers{}
+}
 
 // CloseSpares closes the kept connections, which a Locker without leases does not need.
 func (a *Address) CloseSpares() {

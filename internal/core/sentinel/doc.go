@@ -35,7 +35,7 @@
 //
 // Master passes its result to the voter. If the master has changed, the voter drops its connection, and uses
 // [Watch.HasSteppedDown] to find out whether the old master has stepped down. If no majority confirms the master for
-// [node.ConfirmationTTL], its answers stop counting.
+// [trust.ConfirmationTTL], its answers stop counting.
 //
 // # Endpoints
 //

@@ -14,7 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file follows an address that fails over. New connections show which server is the master now. One connection to
@@ -23,7 +25,7 @@ import (
 // probe and accept too, but not Ask.
 
 // maxReplicaSilence is how long an in-sync replica may be silent before its master is no longer confirmed. The last
-// confirmation then lasts another node.ConfirmationTTL, and the sum must not exceed node.DeposedFor. The server
+// confirmation then lasts another trust.ConfirmationTTL, and the sum must not exceed trust.DeposedFor. The server
 // measures the silence, so our round-trip time does not matter.
 const maxReplicaSilence = 5 * time.Second
 
@@ -40,14 +42,14 @@ type endpoint struct {
 	silentReplicas silenceTracker
 	currentID      string               // the server that the address last led to
 	currentAt      time.Time            // when the probe began that showed this
-	granting       node.Destination     // the last server that the address led to and that accepted writes
+	granting       trust.Destination    // the last server that the address led to and that accepted writes
 	kept           map[string]*keptConn // by server ID
 	closed         bool
 }
 
 func newEndpoint(ctx context.Context, d backend.Dialer, v *node.Voter, wg *sync.WaitGroup) *endpoint {
 	return &endpoint{
-		Dialer: d, voter: v, keepFor: v.Config().Deployment.Quarantine + node.DeposedFor, ctx: ctx, wg: wg,
+		Dialer: d, voter: v, keepFor: v.Config().Deployment.Quarantine + trust.DeposedFor, ctx: ctx, wg: wg,
 		silentReplicas: silenceTracker{}, kept: make(map[string]*keptConn),
 	}
 }
@@ -94,7 +96,7 @@ func (e *endpoint) observeSilence(r *backend.Reply) error {
 
 // probeResult is the server that a new connection has reached.
 type probeResult struct {
-	node.Destination
+	trust.Destination
 	conn  backend.Conn
 	reply *backend.Reply
 	began time.Time
@@ -113,7 +115,7 @@ func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (probeResul
 			return probeResult{}, err
 		}
 
-		s := probeResult{node.DestinationOf(r), conn, r, began}
+		s := probeResult{trust.DestinationOf(r), conn, r, began}
 		if tries == maxProbes || !e.isOtherAndUnwritable(s) {
 			return s, nil
 		}
@@ -199,7 +201,7 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 
 // serverID returns the ID of the server that sent r, a reply to Identify. It is the run_id unless the server hides
 // that.
-func serverID(r *backend.Reply) string { return node.DestinationOf(r).ID }
+func serverID(r *backend.Reply) string { return trust.DestinationOf(r).ID }
 
 // readIdentity converts a server's reply to Identify into the report that a sentinel would give. It returns an error if
 // the server is a replica, or has a silent replica that may have been promoted.
@@ -208,7 +210,7 @@ func readIdentity(r *backend.Reply) (report Report, err error) {
 	case r.Code != backend.OK || r.Facts == nil:
 		return report, diag.Explain(r.Err)
 	case isReplica(r):
-		return report, node.ErrReplica
+		return report, trust.ErrReplica
 	case r.Facts.Silence >= maxReplicaSilence: //mutant:SilentReplica false
 		return report, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
@@ -271,12 +273,12 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 	return nil, errors.New("there is no connection left to the old master")
 }
 
-// takeFresh reports whether id is the current server. If so, and Ask connected to it less than node.LookupTTL ago, it
+// takeFresh reports whether id is the current server. If so, and Ask connected to it less than locate.LookupTTL ago, it
 // also removes and returns that connection.
 func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if k := e.kept[id]; id == e.currentID && k != nil && time.Since(k.identifiedAt) < node.LookupTTL {
+	if k := e.kept[id]; id == e.currentID && k != nil && time.Since(k.identifiedAt) < locate.LookupTTL {
 		delete(e.kept, id)
 		conn = k.Conn
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
@@ -52,7 +53,7 @@ func watchOf(t *testing.T, mode string) (*Watch, *address) {
 	t.Helper()
 	a := &address{old: memnode.New("old", nil), successor: memnode.New("successor", nil)}
 	a.Dialer = a.old.Dialer()
-	c := node.Config{Timeout: time.Second, Lag: node.DeposedFor, Deployment: node.NewDeployment([]string{"a"}, mode, "p:", time.Second)}
+	c := node.Config{Timeout: time.Second, Lag: trust.DeposedFor, Deployment: node.NewDeployment(seal.NewSettings([]string{"a"}, mode, "p:", time.Second))}
 	w := NewWatch(&Group{Name: "a", Addrs: []string{"a"}, Endpoint: a}, c, clock.System(), node.Watcher{}, nil)
 	t.Cleanup(func() {
 		w.voter.Close()

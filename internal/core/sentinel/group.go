@@ -8,7 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // MaxSentinels limits both the configured sentinels and the discovered ones.
@@ -60,7 +60,7 @@ func (g *Group) Node() string {
 func (g *Group) DB() int { return g.Database }
 
 // Lag returns how long a replaced master may continue to grant locks.
-func (g *Group) Lag() time.Duration { return node.DeposedFor }
+func (g *Group) Lag() time.Duration { return trust.DeposedFor }
 
 // Dial always fails. It only implements backend.Dialer; a Locker dials through its Watch.
 func (g *Group) Dial(context.Context, time.Duration) (backend.Conn, error) {

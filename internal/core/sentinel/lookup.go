@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file asks the sentinels which server is the master, for Watch.Master. For Shutdown it also asks whether a
@@ -20,7 +21,7 @@ import (
 
 // majority is the result of a successful lookup.
 type majority struct {
-	master     node.MasterInfo
+	master     trust.MasterInfo
 	asked      clock.Moment // when the lookup began
 	discovered []string     // the sentinels that others have listed
 	witnesses  witnesses    // the sentinels that name the master
@@ -41,7 +42,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	asked := clock.Quick(w.clock)
 	began := time.Now()
 	if r.doubleMaster != "" {
-		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
+		return majority{master: trust.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
 	}
 
 	// A mode without a quarantine goes on at once after the master's restart, so it does not wait until the sentinels
@@ -68,7 +69,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	})
 	poll.Ask(slices.Concat(r.addrs, discovered))
 
-	m, err := w.awaitMajority(ctx, poll, view, r, search, node.Miss{Began: asked.Instant, Learned: discovered})
+	m, err := w.awaitMajority(ctx, poll, view, r, search, locate.Miss{Began: asked.Instant, Learned: discovered})
 	if errors.Is(err, errLeft) {
 		giveUp(err)
 		return w.lookUp(ctx, nil)
@@ -98,7 +99,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can. In the
 // latter case it reports miss to search, and returns errLeft if that makes the client leave its group.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *node.Search, miss node.Miss) (node.MasterInfo, error) {
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *locate.Search, miss locate.Miss) (trust.MasterInfo, error) {
 	var grace <-chan time.Time
 	for {
 		a, answered := poll.Next(grace)

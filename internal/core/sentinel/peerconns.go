@@ -7,7 +7,9 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file keeps the connections of an inquiry from one round to the next (peers.go). A kept connection may lead to a
@@ -26,7 +28,7 @@ type keptPeers struct {
 
 // peerConns are the connections for one question, by address.
 type peerConns struct {
-	question node.Question
+	question trust.Question
 	ctx      context.Context
 	close    context.CancelFunc // ends ctx, which closes the connections
 	wg       *sync.WaitGroup
@@ -34,7 +36,7 @@ type peerConns struct {
 }
 
 // begin returns the connections for a round about q. The round must call end.
-func (k *keptPeers) begin(q node.Question) *peerConns {
+func (k *keptPeers) begin(q trust.Question) *peerConns {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -109,7 +111,7 @@ type peerQuery struct {
 	reply   chan<- backend.Reply // buffered, since the caller may have left
 }
 
-// ask is the [node.Asker] of the server. It returns the zero Reply, which proves nothing, after any failure, if the query
+// ask is the [locate.Asker] of the server. It returns the zero Reply, which proves nothing, after any failure, if the query
 // is late, or while an earlier one is.
 func (c *peerConn) ask(ctx context.Context, timeout time.Duration) backend.Reply {
 	select {
@@ -150,7 +152,7 @@ func (c *peerConn) serve() {
 	}
 }
 
-// query sends the calls of a [node.Asker], and first connects if necessary.
+// query sends the calls of a [locate.Asker], and first connects if necessary.
 func (c *peerConn) query(ctx context.Context, timeout time.Duration) backend.Reply {
 	if c.conn == nil && time.Now().Before(c.redialAt) {
 		return backend.Reply{}
@@ -167,7 +169,7 @@ func (c *peerConn) query(ctx context.Context, timeout time.Duration) backend.Rep
 	}
 
 	var r [1]backend.Reply
-	if err := hedge.Call(ctx, c.conn, timeout, node.IdentifyCalls(), r[:]); err != nil {
+	if err := hedge.Call(ctx, c.conn, timeout, locate.IdentifyCalls(), r[:]); err != nil {
 		c.disconnect()
 		return backend.Reply{}
 	}

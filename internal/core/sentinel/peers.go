@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file collects the evidence with which the voter may shorten the quarantine after a failover: that the old master
@@ -21,15 +22,15 @@ type replicaDialer interface {
 
 // Peers queries the master and the replicas that it lists. Behind an endpoint the replicas may be unreachable, so Peers
 // also tries the kept connection to the old master. An endpoint's Wire finds that by the server's run_id, q.Former.
-func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duration) node.Peers {
+func (w *Watch) Peers(ctx context.Context, q trust.Question, timeout time.Duration) trust.Peers {
 	addr, ok := w.currentMaster()
 	if !ok {
-		return node.Peers{}
+		return trust.Peers{}
 	}
 
 	conns := w.peers.begin(q)
 	defer w.peers.end()
-	at := func(addr string, dial dialFunc) node.Asker {
+	at := func(addr string, dial dialFunc) locate.Asker {
 		conn := conns.to(addr, dial)
 		return func() backend.Reply { return conn.ask(ctx, timeout) }
 	}
@@ -38,7 +39,7 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	// number; no sentinel is asked here.
 	master := at(addr, w.wire.Dial)
 	first := master()
-	var others []node.Asker
+	var others []locate.Asker
 	if w.group.Endpoint != nil {
 		others = append(others, at(q.Former, w.wire.Dial))
 	}
@@ -46,7 +47,7 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 		others = append(others, at(replica, w.dialReplica))
 	}
 
-	return node.AskPeers(master, first, others)
+	return locate.AskPeers(master, first, others)
 }
 
 // currentMaster returns the address of the master that a majority last reported, and false once the Watch is closed.

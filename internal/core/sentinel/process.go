@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file finds out which process the sentinels watch at the master's address. A sentinel keeps its connection when a
@@ -54,7 +54,7 @@ func (v *mergedView) countRunIDs(addr string) map[string]int {
 // master returns the master on whose address and process the sentinels agree, and whether there is one. If too few of
 // them show a run_id, but none contradicts another, the master is accepted with Unseen set. In a mode without a
 // quarantine (ignoresRunIDs), the address alone decides.
-func (v *mergedView) master() (node.MasterInfo, bool) {
+func (v *mergedView) master() (trust.MasterInfo, bool) {
 	m, isNamed := v.namedMaster()
 	if !isNamed || v.ignoresRunIDs {
 		return m, isNamed
@@ -89,7 +89,7 @@ func (v *mergedView) splitError(addr string) error {
 		Late: v.timedOut,
 		Text: fmt.Sprintf("no master of %q: its sentinels watch different processes at %s (run ids %s), and none has a majority",
 			v.name, addr, strings.Join(v.shownRunIDs(), ", ")),
-		Do: node.OtherProcessAdvice,
+		Do: trust.OtherProcessAdvice,
 	}
 }
 
@@ -107,7 +107,7 @@ func (v *mergedView) blindTo(addr string) (blind []Report) {
 // They would see that one on a new connection. Waiting for them would stop the locks for good, and accepting any process
 // would leave two clients with different ones. It fails if the sentinels then disagree. It also fails if the probe does:
 // the process that refuses this client may be a new one, which others have reached.
-func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m node.MasterInfo) (node.MasterInfo, error) {
+func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m trust.MasterInfo) (trust.MasterInfo, error) {
 	blind := view.blindTo(m.Addr)
 	if !m.Unseen || len(blind) == 0 {
 		return m, nil

@@ -19,8 +19,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // Redis is the [Wire] to real sentinels and masters. Each Watch has its own copy, which keeps a connection to each
@@ -59,11 +59,11 @@ func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) 
 // A sentinel's address can move like a master's. The old sentinel may run on, with the same ID as the new one, and would
 // then count in a second majority for as long as a client keeps its connection (hazard H12).
 const (
-	// redialEvery is for how long a connection is used before a new one is tried. With node.ConfirmationTTL it must stay
-	// below node.DeposedFor.
+	// redialEvery is for how long a connection is used before a new one is tried. With trust.ConfirmationTTL it must stay
+	// below trust.DeposedFor.
 	redialEvery = 5 * time.Second
 	// maxRedial limits that try, so that a name server that hangs does not let the last confirmation expire.
-	maxRedial = node.ConfirmationTTL / 3
+	maxRedial = trust.ConfirmationTTL / 3
 )
 
 // sentinelConn is a connection to a sentinel.

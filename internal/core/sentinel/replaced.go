@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file handles a server that keeps running as a master after the endpoint has moved away from it. Its seal still
@@ -21,10 +21,10 @@ const maxStaleWrites = 3
 
 // isReplaced reports whether all clients must stop trusting old, now that a probe has reached current, a master that
 // accepts writes. If so, makeSealStale runs in the background.
-func (e *endpoint) isReplaced(old, current node.Destination) bool {
+func (e *endpoint) isReplaced(old, current trust.Destination) bool {
 	// A plain node counts as replaced only if current was promoted from a copy of old. Otherwise one client's stale
 	// name server would stop all the other clients.
-	if e.voter.Config().Kind == node.Plain && !current.Succeeds(old) {
+	if e.voter.Config().Kind == trust.Plain && !current.Succeeds(old) {
 		return false
 	}
 	return old.ID != current.ID

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
@@ -69,7 +69,7 @@ func (w *Watch) startFirstLookup() {
 		inherited := w.group.client.confirmed.Load() != nil
 
 		// The roster of an earlier Locker may name sentinels that are gone. Errors are left to the caller's own lookup.
-		if _, err := w.Master(node.LookupTTL); err != nil && inherited {
+		if _, err := w.Master(locate.LookupTTL); err != nil && inherited {
 			usercode.Await(w.hearAgain(), 2*helloTime) // hear has to connect before it listens for helloTime
 			_, _ = w.Master(0)                         // 0, so that the failed lookup is not reused
 		}

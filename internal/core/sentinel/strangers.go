@@ -9,15 +9,15 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file tells the group's sentinels from those of another deployment, whose group may well have the same name
-// (hazard H44). node.Home has the rules. A failover client has no configured addresses, and checks its roster instead.
+// (hazard H44). locate.Home has the rules. A failover client has no configured addresses, and checks its roster instead.
 // witnesses.go has the rule for a stranger that has met our sentinels.
 
 var (
-	errStranger = &diag.Hinted{Err: errOtherGroup, Do: node.StrangerAdvice}
+	errStranger = &diag.Hinted{Err: errOtherGroup, Do: locate.StrangerAdvice}
 	errLeft     = errors.New("another group has taken the place of this one") // makes the lookup begin again
 )
 
@@ -26,8 +26,8 @@ func (w *Watch) hasConfiguredSentinels() bool { return w.group.Endpoint == nil &
 
 // members returns the IDs of the sentinels in the report, and of their master. The master identifies the group even if all
 // its sentinels were set up anew.
-func (r Report) members() node.Members {
-	members := node.Members{r.ID: true}
+func (r Report) members() locate.Members {
+	members := locate.Members{r.ID: true}
 	for _, id := range r.peerIDs {
 		members[id] = true
 	}
@@ -51,7 +51,7 @@ func (r Report) hasJoined() bool { return r.Known && !r.knowsTooFew() }
 
 // witnessesOf returns the witnesses of r, unless the client has since left their group.
 func (w *Watch) witnessesOf(r *roster) witnesses {
-	if len(r.witnesses) > 0 && w.hasConfiguredSentinels() && !w.home.Includes(node.Members{r.witnesses[0].ID: true}) {
+	if len(r.witnesses) > 0 && w.hasConfiguredSentinels() && !w.home.Includes(locate.Members{r.witnesses[0].ID: true}) {
 		return nil
 	}
 	return r.witnesses
@@ -81,7 +81,7 @@ func (w *Watch) learnFromWitness(r *roster, report Report) {
 
 // membersShownBy returns the members of the deployment that has sent report. It returns none for an unknown sentinel that
 // has not joined a group yet.
-func (w *Watch) membersShownBy(report Report, ours witnesses) node.Members {
+func (w *Watch) membersShownBy(report Report, ours witnesses) locate.Members {
 	members := report.members()
 	if ours.refute(report) {
 		known := ours.members()
@@ -96,7 +96,7 @@ func (w *Watch) membersShownBy(report Report, ours witnesses) node.Members {
 
 // screenAnswer records a in search, and returns it. The report of a stranger becomes a failure, and so counts like a
 // sentinel that is down. view has the earlier answers of the poll.
-func (w *Watch) screenAnswer(search *node.Search, r *roster, view *mergedView, a hedge.Answer[Report]) hedge.Answer[Report] {
+func (w *Watch) screenAnswer(search *locate.Search, r *roster, view *mergedView, a hedge.Answer[Report]) hedge.Answer[Report] {
 	if a.Err != nil {
 		return a
 	}
@@ -123,9 +123,9 @@ func (w *Watch) Probe(ctx context.Context) []string {
 		return nil
 	}
 
-	return w.home.Probe(ctx, node.Prober{
+	return w.home.Probe(ctx, locate.Prober{
 		Configured: r.addrs,
-		Ask: func(ctx context.Context, addr string) (node.Members, error) {
+		Ask: func(ctx context.Context, addr string) (locate.Members, error) {
 			report, err := w.ask(ctx, ctx, r, addr)
 			return w.membersShownBy(report, w.witnessesOf(r)), err
 		},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
@@ -62,7 +63,7 @@ func watchOurGroup(t *testing.T, configured ...string) (*Watch, *scriptedWire) {
 	wire := new(scriptedWire)
 	wire.start("ours", ourMaster, "a", "b", "c")
 
-	c := node.Config{Name: "g", Timeout: time.Second, Deployment: node.NewDeployment([]string{"g"}, seal.Strict, "lock:", time.Second)}
+	c := node.Config{Name: "g", Timeout: time.Second, Deployment: node.NewDeployment(seal.NewSettings([]string{"g"}, seal.Strict, "lock:", time.Second))}
 	watcher := node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, OnObserved: func() {}}
 	w := NewWatch(&Group{Name: "g", Addrs: configured, Wire: wire}, c, clock.System(), watcher, func() bool { return false })
 	t.Cleanup(func() {
@@ -109,7 +110,7 @@ func TestWatch_StaysWithSentinelsThatHaveForgottenTheGroup(t *testing.T) {
 		for range 2 {
 			_, err := w.Master(0)
 			require.ErrorContains(t, err, errOtherGroup.Error())
-			time.Sleep(node.LeaveInDoubtAfter)
+			time.Sleep(locate.LeaveInDoubtAfter)
 		}
 	})
 }

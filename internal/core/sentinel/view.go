@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file counts the replies that lookup.go collects, and explains to the user why no master has a majority.
@@ -48,7 +48,7 @@ func (r *Report) AddPeer(id, addr string) {
 func (r Report) knowsTooFew() bool { return 1+len(r.peerIDs) < r.Quorum }
 
 // showsFailoverFrom reports whether the sentinel is replacing m, or knows a later master.
-func (r Report) showsFailoverFrom(m node.MasterInfo) bool {
+func (r Report) showsFailoverFrom(m trust.MasterInfo) bool {
 	knowsLater := r.Master != m.Addr && r.Epoch > m.Epoch
 	return r.Known && (r.Replaces == m.Addr || knowsLater)
 }
@@ -177,9 +177,9 @@ func (v *mergedView) isStray(s Report) bool {
 // namedMaster returns the address that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
-func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
+func (v *mergedView) namedMaster() (trust.MasterInfo, bool) {
 	count := make(map[string]int)
-	best := node.MasterInfo{}
+	best := trust.MasterInfo{}
 	for _, s := range v.reports {
 		if s.Known && s.Master != "" && !v.isStray(s) {
 			count[s.Master]++
@@ -294,14 +294,14 @@ func (v *mergedView) reportedMasters() (names []string) {
 
 // followedMaster tracks which master a voter follows. It does no I/O and reads no clock.
 type followedMaster struct {
-	Name string          // the group's name
-	Now  node.MasterInfo // the master that a majority last reported
+	Name string           // the group's name
+	Now  trust.MasterInfo // the master that a majority last reported
 }
 
 // learn records the master that a majority has reported. moved reports whether it replaces another master, whose
 // connections must then be dropped. It accepts a lower config epoch, which means that the sentinels were recreated,
 // or restored from before a failover. The master's term then decides whether it may vote (node/term.go).
-func (f *followedMaster) learn(m node.MasterInfo) (moved bool) {
+func (f *followedMaster) learn(m trust.MasterInfo) (moved bool) {
 	was := f.Now
 	isSameNaming := m.Addr == was.Addr && m.Epoch <= was.Epoch
 	// SENTINEL RESET clears the run_id. The last one is kept, so that a later change of the process still shows.

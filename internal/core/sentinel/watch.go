@@ -12,7 +12,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // Watch tracks the master of a Sentinel group or an endpoint for one Locker, and makes the voter drop its connection
@@ -31,7 +33,7 @@ type Watch struct {
 	search  *search                // nil unless the group is that of a failover client
 	peers   keptPeers              // the connections of an inquiry
 	overdue overdueQueries
-	home    node.Home // see strangers.go
+	home    locate.Home // see strangers.go
 
 	ctx    context.Context // for all queries; canceled by Close
 	cancel context.CancelFunc
@@ -60,14 +62,14 @@ func (w *Watch) Node() string { return w.group.Node() }
 func (w *Watch) DB() int { return w.group.Database }
 
 // Lag returns how long a replaced master may continue to grant locks.
-func (w *Watch) Lag() time.Duration { return node.DeposedFor }
+func (w *Watch) Lag() time.Duration { return trust.DeposedFor }
 
 // Voter returns the group's voter.
 func (w *Watch) Voter() *node.Voter { return w.voter }
 
 // Dial looks up the master and connects to it.
 func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	m, err := w.master(ctx, node.LookupTTL)
+	m, err := w.master(ctx, locate.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +95,7 @@ func (w *Watch) Confirm(ctx context.Context, _ time.Duration) error {
 
 // Listen subscribes to a channel of the master.
 func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	m, err := w.master(ctx, node.LookupTTL)
+	m, err := w.master(ctx, locate.LookupTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +108,14 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 // The result of a lookup that ended less than maxAge ago is reused, with two exceptions for a successful one. An
 // endpoint's lookup is repeated, because it also opens the connection that the caller needs. A lookup is also repeated
 // if its confirmation has expired, as after a suspend.
-func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
+func (w *Watch) Master(maxAge time.Duration) (trust.MasterInfo, error) {
 	return w.master(w.ctx, maxAge)
 }
 
 // master is Master as a request of ctx. A lookup that is late goes on even if ctx has no overtime.
-func (w *Watch) master(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
+func (w *Watch) master(ctx context.Context, maxAge time.Duration) (trust.MasterInfo, error) {
 	calledAt := time.Now()
-	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (node.MasterInfo, error) { return w.refresh(ctx, maxAge, calledAt) })
+	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (trust.MasterInfo, error) { return w.refresh(ctx, maxAge, calledAt) })
 }
 
 // canReuseLookup reports whether the last lookup serves a call of Master that came at calledAt. It needs a turn of w.lookups.
@@ -122,7 +124,7 @@ func (w *Watch) canReuseLookup(maxAge time.Duration, calledAt time.Time) bool {
 		return false
 	}
 	if w.lookupErr != nil {
-		return node.IsFailureCurrent(w.lookupErr, w.lookupEnded, calledAt)
+		return locate.IsFailureCurrent(w.lookupErr, w.lookupEnded, calledAt)
 	}
 
 	// time.Since misses a suspend. The voter's clock does not, and then shows that the confirmation has expired.
@@ -130,7 +132,7 @@ func (w *Watch) canReuseLookup(maxAge time.Duration, calledAt time.Time) bool {
 }
 
 // refresh does the work of Master, in a turn of w.lookups.
-func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time.Time) (node.MasterInfo, error) {
+func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time.Time) (trust.MasterInfo, error) {
 	if w.canReuseLookup(maxAge, calledAt) {
 		return w.follower.Now, w.lookupErr
 	}
@@ -144,7 +146,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time
 	w.lookupEnded = time.Now()
 	w.lookupErr = err
 	if err != nil {
-		return node.MasterInfo{}, err
+		return trust.MasterInfo{}, err
 	}
 
 	if w.hasConfiguredSentinels() {
@@ -165,7 +167,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time
 
 	// For an endpoint, Addr is the server's ID. For a group, the voter fills in the run_id of its own server.
 	if moved {
-		old := node.OldMaster{Addr: was.Addr}
+		old := trust.OldMaster{Addr: was.Addr}
 		newID := ""
 		if w.group.Endpoint != nil {
 			old.ID = was.Addr
@@ -216,7 +218,7 @@ func (w *Watch) poll(first time.Duration) {
 		if w.stopPollingIfIdle() {
 			return
 		}
-		_, _ = w.Master(node.LookupTTL) // a success reaches the voter, and a failure lets its confirmation expire
+		_, _ = w.Master(locate.LookupTTL) // a success reaches the voter, and a failure lets its confirmation expire
 	}
 }
 
@@ -225,7 +227,7 @@ func (w *Watch) stopPollingIfIdle() bool {
 	holdsLeases := w.holdsLeases()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.polling = holdsLeases || time.Since(w.lastDisconnect) < w.quarantine+node.ConfirmationTTL
+	w.polling = holdsLeases || time.Since(w.lastDisconnect) < w.quarantine+trust.ConfirmationTTL
 	return !w.polling
 }
 
@@ -345,7 +347,7 @@ func (w *Watch) MasterDialer() (backend.Dialer, error) {
 		return w.group.Endpoint, nil // nil for the fake sentinels of tests
 	}
 
-	m, err := w.Master(node.LookupTTL)
+	m, err := w.Master(locate.LookupTTL)
 	return r.dialer(r.Master, m.Addr), err
 }
 
@@ -373,7 +375,7 @@ func (w *Watch) Wait() { w.wg.Wait() }
 
 // isRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
 // the current master again. current is the address of the current master.
-func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
+func isRetiredMaster(r *backend.Reply, old trust.OldMaster, current string) bool {
 	if r.Code != backend.OK || r.Facts == nil {
 		return false
 	}
@@ -389,7 +391,7 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 
 // HasSteppedDown queries an old master directly, and reports whether it has stepped down or is the current master again. The
 // voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
-func (w *Watch) HasSteppedDown(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+func (w *Watch) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	pace := &hedge.Pace{Patience: w.lookupPace.Patience}
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Pace: pace, Group: &w.wg})
@@ -422,7 +424,7 @@ func (w *Watch) hasFoundMaster() bool {
 // leases.
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
-		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: followedMaster{Name: g.Name},
+		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + trust.DeposedFor, follower: followedMaster{Name: g.Name},
 		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -431,13 +433,13 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	w.overdue = overdueQueries{patience: c.Patience, timeout: c.Timeout}
 	w.lookupPace = hedge.Pace{Patience: c.Patience}
 
-	c.Kind = node.Sentinel
+	c.Kind = trust.Sentinel
 	// Lockers share a Group, but each closes its own connections to the sentinels.
 	if r, ok := g.Wire.(*Redis); ok {
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*sentinelConn)}
 	}
 	if g.Endpoint != nil {
-		c.Kind = node.Endpoint
+		c.Kind = trust.Endpoint
 	}
 
 	if g.client != nil {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
 // This file recognizes a stranger that lists sentinels of our group (hazard H44). Sentinels introduce themselves to whoever
@@ -32,8 +32,8 @@ func (ws witnesses) naming(addr string) witnesses {
 }
 
 // members returns all members that the witnesses show, and the addresses of their masters.
-func (ws witnesses) members() node.Members {
-	members := make(node.Members)
+func (ws witnesses) members() locate.Members {
+	members := make(locate.Members)
 	for _, s := range ws {
 		members[masterID(s.Master)] = true
 		maps.Copy(members, s.members())

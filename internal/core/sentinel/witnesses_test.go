@@ -7,7 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/locate"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // introduce lets the sentinels at two addresses list each other.
@@ -61,7 +62,7 @@ func TestStrangerThatOursList_IsNotFollowedWhileOursAreDown(t *testing.T) {
 		for range 2 {
 			_, err = w.Master(0)
 			require.ErrorContains(t, err, errOtherGroup.Error())
-			time.Sleep(node.LeaveInDoubtAfter)
+			time.Sleep(locate.LeaveInDoubtAfter)
 		}
 	})
 }
@@ -80,7 +81,7 @@ func TestMasterGivenByHand_IsFollowed(t *testing.T) {
 				wire.start("ours", otherMaster, c.sentinels...)
 				wire.showRunID("next", c.sentinels...)
 
-				var m node.MasterInfo
+				var m trust.MasterInfo
 				for range c.lookups {
 					m, _ = w.Master(0)
 				}

@@ -3,21 +3,7 @@ package vote
 import (
 	"errors"
 	"time"
-
-	"github.com/redlock-go/redlock/internal/core/backend"
 )
-
-// Answer is the outcome of a call to one node.
-type Answer struct {
-	Code        backend.Code   // None if the outcome is unknown or the call was never sent
-	Vote        Vote           // acquires only
-	Err         error          // why the call failed, or why it does not count
-	Left        time.Duration  // remaining quarantine of the node, or zero
-	Quarantined bool           // the node is in quarantine
-	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
-	Reply       *backend.Reply // the node's reply; nil if there was none
-	OldMaster   OldMaster      // for ErrOldMaster
-}
 
 // OldMaster says for how long other clients may still count the votes of the masters that a node's master has replaced.
 type OldMaster struct {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // Subscriptions holds the pub/sub connections on which a Locker receives wake-ups: one for each node, shared by all its
@@ -36,7 +36,7 @@ type listener interface {
 
 // NewSubscriptions returns Subscriptions that are not yet open. Pass them to [NewLines] before calling Open.
 func NewSubscriptions(set *nodeset.Set) *Subscriptions {
-	return &Subscriptions{set: set, channel: backend.ChannelPrefix + node.NewID(), at: make([]subscription, len(set.Voters))}
+	return &Subscriptions{set: set, channel: backend.ChannelPrefix + token.NewID(), at: make([]subscription, len(set.Voters))}
 }
 
 // subscription is the connection to one node.

@@ -112,7 +112,10 @@ func IsConfirmedBy(lease *redlock.Lease, i int) bool {
 }
 
 // SetLag sets by how much the quarantine of a node that was not used yet is longer.
-func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state", "Lag") = lag }
+func SetLag(v *node.Voter, lag time.Duration) {
+	*peek[time.Duration](v, "pipeline", "Lag") = lag
+	*peek[time.Duration](v, "pipeline", "trust", "config", "Lag") = lag
+}
 
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
 func RoutingKeyOf(lease *redlock.Lease) string {

@@ -15,11 +15,11 @@ import (
 // unreadFields are the fields that a fingerprint leaves out, each with the reason why no step depends on it.
 var unreadFields = map[string]string{
 	"node.Pipeline.spare":       "empty batches, which behave like new ones",
-	"node.Pipeline.progressAt":  "read by Patience alone, and A gives up at any time",
+	"node.Pipeline.progressAt":  "read by extraWait alone, and A gives up at any time",
 	"node.Pipeline.nextExpiry":  "read by the Voter's timer alone",
 	"node.owedDelete.expiresAt": "decides only what the Voter's timer drops",
-	"node.State.standing":       "decides what is logged, and the checks after polls, which the search does not send",
-	"node.Deployment.hasVoted":  "decides only what is logged",
+	"node.Pipeline.standing":    "decides what is logged, and the checks after polls, which the search does not send",
+	"trust.Membership.hasVoted": "decides only what is logged",
 	"node.pace.rtt":             "every round trip is longer than node.NearLink",
 	"search.holder.setting":     "constant, but for catalogs that only grow",
 	"search.server.setting":     "constant, but for catalogs that only grow",

@@ -16,12 +16,12 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// This file is the holder A of the pipeline's search: the library's node.State, node.Pipeline and protocol.State, with
+// This file is the holder A of the pipeline's search: the library's trust.State, node.Pipeline and protocol.State, with
 // what a Voter and a Locker do around them.
 
 type holder struct {
 	setting *setting
-	node    *node.Machine
+	node    *node.Pipeline
 	lease   *protocol.State // nil between attempts
 	flights []*node.Batch   // the oldest first
 	silent  bool            // the oldest batch is late
@@ -74,7 +74,7 @@ type holderView struct {
 func newHolder(s *setting) *holder {
 	d := s.deployment()
 	d.EnableSealing()
-	return &holder{setting: s, node: node.NewMachine(node.Config{Name: nodeName, Deployment: d, Timeout: nodeTimeout})}
+	return &holder{setting: s, node: node.NewPipeline(node.Config{Name: nodeName, Deployment: d, Timeout: nodeTimeout})}
 }
 
 // now returns the moment of everything in this tick but the reading of replies.
@@ -86,7 +86,7 @@ func (h *holder) after(d time.Duration) clock.Moment {
 }
 
 func (h *holder) view() holderView {
-	v := holderView{violation: h.violation, inFlight: len(h.flights), broken: h.broken != nil, silent: h.silent, settled: h.node.Pipeline.IsSettled()}
+	v := holderView{violation: h.violation, inFlight: len(h.flights), broken: h.broken != nil, silent: h.silent, settled: h.node.IsSettled()}
 	if len(h.flights) > 0 {
 		v.awaited = len(h.flights[0].Calls)
 	}
@@ -125,9 +125,9 @@ func (h *holder) apply(e holderEvent) (output holderOutput) {
 		h.read(e.replies, os.ErrDeadlineExceeded)
 	case holderFindsSilence:
 		h.silent = true
-		h.answerAll(h.node.Pipeline.MarkSilent(h.now()))
+		h.answerAll(h.node.MarkSilent(h.now()))
 	case holderStalls:
-		h.answerAll(h.node.Pipeline.MarkStalled(os.ErrDeadlineExceeded, h.now()))
+		h.answerAll(h.node.MarkStalled(os.ErrDeadlineExceeded, h.now()))
 	}
 	h.node.TakeEvents()
 	return output
@@ -177,19 +177,19 @@ func (h *holder) delete() {
 }
 
 func (h *holder) submit(c *node.Call) {
-	if a := h.node.Pipeline.Submit(c, h.now()); a != nil {
+	if a := h.node.Submit(c, h.now()); a != nil {
 		h.answer(c, a)
 	}
 }
 
 // drive takes the pipeline's next step. dialErr is the result of a dial, if the step is one.
 func (h *holder) drive(dialErr error) holderOutput {
-	step := h.node.Pipeline.Next(h.now())
+	step := h.node.Next(h.now())
 	output := holderOutput{want: step.Want}
 	h.answerAll(step.Cancelled)
 	switch step.Want {
 	case node.WantDial:
-		h.answerAll(h.node.Pipeline.Dialled(dialErr, nil, h.now()))
+		h.answerAll(h.node.Dialled(dialErr, nil, h.now()))
 	case node.WantSend:
 		output.calls = h.send(step.Batch)
 	case node.WantHangUp:
@@ -223,7 +223,7 @@ func (h *holder) read(replies string, err error) {
 	for i := range len(replies) {
 		b.Replies[i] = h.setting.replies.values[replies[i]]
 	}
-	results := h.node.Pipeline.Replied(err, h.after(roundTrip))
+	results := h.node.Replied(err, h.after(roundTrip))
 	for i := range results {
 		if r := &results[i]; mayCount(r) && !isChecked(b, r.Answer.Reply) {
 			h.violation = fmt.Sprintf("the answer to an %v counts without a closing check behind it", r.Call.Op)
@@ -235,7 +235,7 @@ func (h *holder) read(replies string, err error) {
 // mayCount reports whether protocol.State may make a backing of an answer.
 func mayCount(r *node.Result) bool {
 	a := &r.Answer
-	return a.Vote == vote.Granted || r.Call.Op == backend.Extend && a.Err == nil && (a.Code == backend.Mine || a.Code == backend.Readded)
+	return a.Vote() == vote.Granted || r.Call.Op == backend.Extend && a.Err == nil && (a.Code == backend.Mine || a.Code == backend.Readded)
 }
 
 // isChecked reports whether r is a reply of this batch, and the server has answered a closing check behind it.

@@ -59,7 +59,7 @@ func (s pipelineScope) ttl() time.Duration {
 }
 
 func (s pipelineScope) deployment() *node.Deployment {
-	return node.NewDeployment([]string{nodeName}, seal.Strict, locktest.DefaultPrefix, s.ttl())
+	return node.NewDeployment(seal.NewSettings([]string{nodeName}, seal.Strict, locktest.DefaultPrefix, s.ttl()))
 }
 
 // setting is what all states of the holder and the server share.

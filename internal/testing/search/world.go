@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -232,21 +233,26 @@ func (w *searchWorld) hear(i int) bool {
 	case backend.None:
 		return false
 	case backend.OK:
-		a.Vote = vote.Granted
-		w.lease.RecordVote(i, &a)
+		grant := locktest.Grant()
+		w.lease.RecordVote(i, &grant)
 		return true
 	}
 	return w.decide(w.lease.RecordExtend(i, seq, &a, w.moment()))
 }
 
-// refusals are the answers that must not count. Vote is for an acquire, and Code for a renewal.
+// refusals are the answers that must not count. The vote is for an acquire, and the code for a renewal.
 var refusals = []node.Answer{
-	{Vote: vote.Held, Code: backend.Other},
-	{Vote: vote.Held, Code: backend.Broken},
-	{Vote: vote.Failed, Code: backend.Stale},
-	{Vote: vote.Failed, Code: backend.Error, Err: diag.ErrSilent},
-	{Vote: vote.Failed, Code: backend.Mine, Err: vote.ErrOldMaster},
-	{Vote: vote.Failed, Code: backend.Readded, Err: vote.ErrOldMaster},
+	withCode(locktest.Refusal(), backend.Other),
+	withCode(locktest.Refusal(), backend.Broken),
+	withCode(trust.Failure(nil), backend.Stale),
+	withCode(trust.Failure(diag.ErrSilent), backend.Error),
+	withCode(trust.Failure(vote.ErrOldMaster), backend.Mine),
+	withCode(trust.Failure(vote.ErrOldMaster), backend.Readded),
+}
+
+func withCode(a node.Answer, code backend.Code) node.Answer {
+	a.Code = code
+	return a
 }
 
 // refuse answers A's newest round, and sets no key.

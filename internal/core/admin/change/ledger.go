@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -69,7 +70,7 @@ func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i
 // mayHaveEvictedSeal reports whether a server that lacks a seal may have had one, of whichever mode, and so may not be
 // new. r is its reply to a Hello.
 func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
-	return s.Deployment.HasQuarantine() && node.EvictsAnyKey(r.Facts) && r.Evicted != 0 // -1 means unknown
+	return s.Deployment.HasQuarantine() && r.Facts.EvictsAnyKey() && r.Evicted != 0 // -1 means unknown
 }
 
 // evictionWarnings returns a warning for each node whose evictions would cause quarantines. hellos has the sites' answers
@@ -84,12 +85,12 @@ func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) 
 		switch {
 		case warned[vote]:
 			continue
-		case s.Mode == seal.Strict && node.Evicts(f):
+		case s.Mode == seal.Strict && f.Evicts():
 			what = "keys, and grants no locks once it is full"
 			advice = s.Deployment.CacheAdvice()
-		case s.Mode == seal.Cache && node.EvictsAnyKey(f):
+		case s.Mode == seal.Cache && f.EvictsAnyKey():
 			what = "the ledger or the seal, which begins a quarantine"
-			advice = node.VolatileAdvice
+			advice = diag.VolatileAdvice
 		default:
 			continue
 		}
@@ -104,7 +105,7 @@ func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) 
 // to a Hello, or the zero Answer.
 func sealEvictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) {
 	for i, site := range s.SealSites {
-		if r := hellos[i].Reply; r != nil && node.EvictsAnyKey(r.Facts) {
+		if r := hellos[i].Reply; r != nil && r.Facts.EvictsAnyKey() {
 			warnings = append(warnings, fmt.Sprintf("%s (maxmemory-policy %.40s) may evict its seal. A client with the old nodes or max TTL could then seal it again, "+
 				"and two processes could hold the same lock; stop such clients, or set maxmemory-policy volatile-lru", s.Names[site.Config().Index], cmp.Or(r.Facts.Policy, "not shown")))
 		}

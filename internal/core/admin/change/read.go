@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file reads the nodes of both lists at the start of a change (change.go). It keeps what each site has shown in a
@@ -120,7 +121,7 @@ func (p *participant) votes() []string {
 
 // newChange prepares a run, without I/O. The pipelines write no seals until the caller calls end.
 func newChange(s *nodeset.Set, op string, other, gone []nodeset.Site) *change {
-	c := &change{op: op, runID: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
+	c := &change{op: op, runID: token.NewID(), set: s, other: other, gone: make(map[string]bool)}
 	for _, n := range gone {
 		c.gone[n.Where] = true
 	}
@@ -152,9 +153,8 @@ func (c *change) newSetOf(match func(nodeset.Site) bool) *nodeset.Set {
 	// The Set may lack nodes, but its quorum and its size are those of the whole list.
 	settings := c.set.Settings
 	settings.Majority = len(c.other)/2 + 1
-	s := nodeset.New(sites, settings, func(*node.Voter, node.Event) {})
-	s.Deployment.N = len(c.other)
-	return s
+	settings.ListSize = len(c.other)
+	return nodeset.New(sites, settings, func(*node.Voter, node.Event) {})
 }
 
 // end closes the connections that the run has opened, and lets the pipelines write seals again.

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file makes the pipelines seal every site that needs it, as they would for an acquire, and reports the result. An
@@ -161,7 +162,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	if before.Code != backend.OK {
 		return got.At >= began.Truncate(time.Millisecond) // a seal's time has whole milliseconds
 	}
-	return !got.EqualsOrCorrects(before.Reply.Seal) || before.Reply.QuarantineExcess > node.NoticeableStep
+	return !got.EqualsOrCorrects(before.Reply.Seal) || before.Reply.QuarantineExcess > backend.NoticeableStep
 }
 
 // isOutdatedByEviction reports whether the site had a valid seal during the call, and has only evicted keys since. That is
@@ -169,7 +170,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 func isOutdatedByEviction(before *node.Answer, after *backend.Reply, began time.Duration) bool {
 	got, _ := seal.Parse(after.Seal)
 	// On a server that evicts keys, Replid includes the count of evictions.
-	if !node.EvictedSince(got.Replid, after.Replid) {
+	if !trust.EvictedSince(got.Replid, after.Replid) {
 		return false
 	}
 
@@ -194,7 +195,7 @@ func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	switch {
 	case kind == seal.Foreign:
 		return s.Deployment.RecordForeign(site, v.Spec(), got, a.Reply.Seal)
-	case kind == seal.Ours && s.Deployment.HasQuarantine() && a.Reply.QuarantineExcess > node.NoticeableStep:
+	case kind == seal.Ours && s.Deployment.HasQuarantine() && a.Reply.QuarantineExcess > backend.NoticeableStep:
 		return errNotCutYet
 	case kind == seal.Ours && a.Reply.Quarantined:
 		return nil
@@ -203,7 +204,7 @@ func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	// The voter may know of a need that the seal's text does not show, as when another master has served since
 	// the seal was written.
 	if needs, refused := v.NeedsSeal(); needs || kind != seal.Ours {
-		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.MembershipError(), errNotSealedYet)
+		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.Survey().Unverified, errNotSealedYet)
 	}
 	return nil
 }

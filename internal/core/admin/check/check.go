@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // Severity is the importance of a [Finding].
@@ -74,7 +75,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Repo
 
 	now := clock.Read(s.Clock)
 	reports := make([]Report, len(s.Voters))
-	mayBeNew := !s.Deployment.WasInUse() && !slices.ContainsFunc(answers, showsOutage)
+	mayBeNew := !s.Deployment.Survey().WasInUse && !slices.ContainsFunc(answers, showsOutage)
 	var answered []int
 	for i := range reports {
 		r := &reports[i]
@@ -155,7 +156,7 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		r.add(Warning, "the user may not run INFO, so the server's version, role, replicas and eviction policy are not checked", "nothing, or give the user +info")
 	case f.Version == "":
 		r.add(Warning, "INFO shows no redis_version", "connect to the server itself instead of a proxy; servers that are not compatible with Redis 6.2 are not tested")
-	case !node.AtLeast(f.Version, 6, 2):
+	case !backend.AtLeast(f.Version, 6, 2):
 		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older versions get no fixes, and redlock is tested little with them")
 	}
 
@@ -169,7 +170,7 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	}
 	if s.Deployment.Mode == seal.BestEffort {
 		r.add(Warning, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
-		if node.Evicts(f) && reply.InfoRefused == nil {
+		if f.Evicts() && reply.InfoRefused == nil {
 			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction, or use "+seal.CacheSetting(s.Reader)+" instead of best effort")
 		}
 		return
@@ -192,7 +193,7 @@ func showsOutage(a node.Answer) bool {
 	if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
 		return false // the node may not have started yet
 	}
-	mayHaveEvictedSeal := node.EvictsAnyKey(a.Reply.Facts) && a.Reply.Evicted > 0
+	mayHaveEvictedSeal := a.Reply.Facts.EvictsAnyKey() && a.Reply.Evicted > 0
 	return a.Reply.Seal != "" || a.Reply.Facts.Promoted || mayHaveEvictedSeal
 }
 
@@ -209,7 +210,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 	spec := s.Voters[i].Spec()
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
-		if got.IsLeftOver(spec) && s.Deployment.IsInForce() {
+		if got.IsLeftOver(spec) && s.Deployment.Survey().IsInForce {
 			r.add(Problem, "it came back with the seal of an earlier setting, as from an old snapshot: "+got.Contrast(reply.Seal, "the others have", spec),
 				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it votes again after a quarantine of at most "+s.Voters[i].Quarantine().String())
 			return
@@ -227,17 +228,17 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 	case seal.Stale:
 		do := sealAdvice(s, i, reply)
 		// On a full cache the next eviction would make a new seal stale again.
-		if s.Mode == seal.Strict && node.Evicts(reply.Facts) && reply.Evicted > 0 {
+		if s.Mode == seal.Strict && reply.Facts.Evicts() && reply.Evicted > 0 {
 			do = "if the cache is full, follow the warning about evictions; otherwise " + do
 		}
-		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
+		r.add(Problem, trust.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
 
 	case seal.Ours:
 		// A node with a valid seal may still lack its vote. UnprovenFor is how long it must wait because another master
 		// may have served since the seal was written.
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, as after their restart or reset, and it may have been replaced before that"
-			if listed := s.Voters[i].Config().Kind; listed == node.Endpoint || listed == node.Plain {
+			if listed := s.Voters[i].Config().Kind; listed == trust.Endpoint || listed == trust.Plain {
 				what = "the address has led to another server since this one was sealed"
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
@@ -257,14 +258,14 @@ func sealAdvice(s *nodeset.Set, i int, reply *backend.Reply) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}
-	if err := s.Deployment.MembershipError(); err != nil {
+	if err := s.Deployment.Survey().Unverified; err != nil {
 		_, do := diag.Advice(err, "")
 		return do
 	}
 
 	left := max(s.Voters[i].DueQuarantine(), reply.QuarantineTTL) // a new seal does not shorten a running quarantine
 	if left <= time.Millisecond {
-		return "its quarantine has passed already, so it votes once " + s.Deployment.Sealers() + " has sealed it"
+		return "its quarantine has passed already, so it votes once " + s.Deployment.Survey().Sealers + " has sealed it"
 	}
-	return "begin its quarantine with " + s.Deployment.Sealers() + ", after which it does not vote for " + left.Round(time.Millisecond).String()
+	return "begin its quarantine with " + s.Deployment.Survey().Sealers + ", after which it does not vote for " + left.Round(time.Millisecond).String()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file has the checks for clients that work correctly on their own but do not exclude each other, because they
@@ -113,7 +114,7 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 
 // sealedElsewhere returns the other databases of node i that have our seal key. A Cluster has only one database.
 func sealedElsewhere(ctx context.Context, s *nodeset.Set, i int) (dbs []int, err error) {
-	if s.Voters[i].Config().Kind == node.Bucket {
+	if s.Voters[i].Config().Kind == trust.Bucket {
 		return nil, nil
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file checks the settings that stop an old master from granting locks after a failover. The main one is
@@ -23,7 +24,7 @@ const twoHolders = "two clients may hold the same lock"
 const declareAdvice = "list it as redis+endpoint://, in Go as redlock.Endpoint(rdb.Options()), or as redis+sentinel:// if sentinels watch it"
 
 // maxLagSeconds is the largest min-replicas-max-lag with which a replaced master stops granting locks within
-// [node.DeposedFor], the time that a failover adds to the quarantine.
+// [trust.DeposedFor], the time that a failover adds to the quarantine.
 const maxLagSeconds = 10
 
 // replicates reports whether the server has replicas or was one.
@@ -35,12 +36,12 @@ func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 	switch {
 	case c.IsGroup() && f.GoodReplicas == 0: // a Sentinel group or an endpoint
 		r.add(Problem, noReplica, "bring a replica back")
-	case c.Kind == node.Endpoint && !f.RequiresReplicas():
+	case c.Kind == trust.Endpoint && !f.RequiresReplicas():
 		if replicates(f) || f.HadReplicas {
 			r.add(Warning, "it has no min-replicas-to-write: if the address leads to an old master after a failover, as HAProxy does when a stalled master resumes, "+twoHolders,
 				"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10 on the master and its replicas, where the service lets you; if sentinels watch it, list them instead (redis+sentinel://)")
 		}
-	case c.Kind == node.Plain && replicates(f):
+	case c.Kind == trust.Plain && replicates(f):
 		checkUndeclared(r, f)
 	}
 }
@@ -57,7 +58,7 @@ func checkUndeclared(r *Report, f *backend.Facts) {
 
 	if f.Replicas > 0 && !f.RequiresReplicas() {
 		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
-		do += "; and " + node.MinReplicasAdvice
+		do += "; and " + diag.MinReplicasAdvice
 	}
 	r.add(Warning, what, do)
 }
@@ -76,7 +77,7 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 		settings, err = server.Settings(ctx, s.Timeout, backlogTTL, maxLag)
 	}
 
-	quarantine := s.Deployment.Quarantine + node.DeposedFor
+	quarantine := s.Deployment.Quarantine + trust.DeposedFor
 	backlogAdvice := fmt.Sprintf("%s to 0 or above %d", backlogTTL, quarantine/time.Second)
 	lagAdvice := fmt.Sprintf("%s to at most %d", maxLag, maxLagSeconds)
 	const everywhere = ", on the master and its replicas"

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -26,7 +27,7 @@ func checkPlacements(s *nodeset.Set, reports []Report, answers []node.Answer) {
 		r := answers[first].Reply
 		canFailOver := r != nil && r.Facts != nil && replicates(r.Facts)
 		if p.Masters == 1 && canFailOver && !r.Facts.RequiresReplicas() {
-			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", node.MinReplicasAdvice)
+			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", diag.MinReplicasAdvice)
 		}
 
 		shared := percentAbove(&p, 1)

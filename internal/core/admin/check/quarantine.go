@@ -7,8 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file explains a running quarantine. A server whose clock is set back keeps the quarantine's key for too long.
@@ -23,17 +23,17 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 
 	// Another client may know of a failover that this one cannot see. So only the quarantine after a failover, which
 	// also waits for the old master, is enough for all.
-	long := clock.CeilMillis(max(s.Voters[i].Quarantine(), s.Deployment.Quarantine+node.DeposedFor))
+	long := clock.CeilMillis(max(s.Voters[i].Quarantine(), s.Deployment.Quarantine+trust.DeposedFor))
 
 	switch {
-	case reply.QuarantineExcess > node.NoticeableStep:
-		cutter := s.Deployment.Sealers()
+	case reply.QuarantineExcess > backend.NoticeableStep:
+		cutter := s.Deployment.Survey().Sealers
 		if s.Voters[i].Spec().Votes > 0 { // a Cluster
 			cutter += " in each bucket"
 		}
 		r.add(Problem, what+", because its clock was set back, or is behind that of the master before it",
 			fmt.Sprintf("cut that to %v with %s", left, cutter))
-	case left > long+node.NoticeableStep:
+	case left > long+backend.NoticeableStep:
 		r.add(Problem, what+", which is more than these settings need: either it covers the leases of an earlier, higher max TTL, "+
 			"or its clock was set back and no client can tell by how much, as after a seal by redlock 0.5 or older",
 			fmt.Sprintf("wait, if a lease of a higher max TTL may still be held; otherwise cut it to %v: %s", long, cutAdvice(s, i, long)))

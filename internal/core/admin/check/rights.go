@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file has the checks of the user's ACL rights, and those of shared hosts and eviction.
@@ -42,7 +43,7 @@ func rightsCall(key, name string) backend.Call {
 // testWrites. checkRights returns the nodes on which the script has failed, or was denied something that
 // locks may need.
 func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int, writes map[*node.Voter]node.Answer) (doubted []int) {
-	name := node.NewID()
+	name := token.NewID()
 	key := s.Prefix + name
 	// The errors of Ask are also in the answers.
 	tried, _ := s.Ask(ctx, nodes, func(int) backend.Call { return rightsCall(key, name) })
@@ -212,7 +213,7 @@ func checkEviction(r *Report, f *backend.Facts, evicted int64, d *node.Deploymen
 	policy := cmp.Or(f.Policy, "not shown")
 
 	switch {
-	case node.Evicts(f):
+	case f.Evicts():
 		r.add(Warning, fmt.Sprintf("it may evict locks (maxmemory-policy %s), and does not vote for %v after each eviction of any key; %d keys so far",
 			policy, d.Quarantine, evicted), set)
 	case f.Policy != "noeviction":
@@ -222,8 +223,8 @@ func checkEviction(r *Report, f *backend.Facts, evicted int64, d *node.Deploymen
 
 // checkLedgerEviction warns about a server that may evict the ledger of cache mode.
 func checkLedgerEviction(r *Report, f *backend.Facts, quarantine time.Duration) {
-	if node.EvictsAnyKey(f) {
+	if f.EvictsAnyKey() {
 		r.add(Warning, fmt.Sprintf("it may evict the ledger or the seal (maxmemory-policy %s), and then does not vote for %v; jobs and crash pauses are refused",
-			cmp.Or(f.Policy, "not shown"), quarantine), node.VolatileAdvice)
+			cmp.Or(f.Policy, "not shown"), quarantine), diag.VolatileAdvice)
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file checks that the sentinels of a group agree on one master, and could replace it. The main risk is stray
@@ -20,7 +21,7 @@ import (
 // checkSentinels adds the findings about the sentinels of node i, if it has any. f describes their master.
 func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
 	w, ok := s.Voters[i].Dialer().(*sentinel.Watch)
-	if !ok || s.Voters[i].Config().Kind != node.Sentinel {
+	if !ok || s.Voters[i].Config().Kind != trust.Sentinel {
 		return // an endpoint has a Watch too, but no sentinels
 	}
 
@@ -38,10 +39,10 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	switch {
 	case f.RequiresReplicas(), f.Version == "": // without INFO the setting is unknown
 	case c.Quorum > 1:
-		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", node.MinReplicasAdvice)
+		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", diag.MinReplicasAdvice)
 	default: // an unknown quorum may be 1
 		r.add(Problem, lacks+", and its sentinels show no quorum above 1: if one of them starts apart from the others, with a master of its own, "+twoHolders,
-			node.MinReplicasAdvice+"; or run three sentinels with a quorum of 2")
+			diag.MinReplicasAdvice+"; or run three sentinels with a quorum of 2")
 	}
 }
 
@@ -94,6 +95,6 @@ func checkPromotion(ctx context.Context, r *Report, w *sentinel.Watch, c *sentin
 func checkProcesses(r *Report, c *sentinel.Census, runID string) {
 	others := slices.DeleteFunc(slices.Clone(c.RunIDs), func(id string) bool { return id == runID })
 	if runID != "" && len(others) > 0 {
-		r.add(Warning, fmt.Sprintf("not all sentinels watch this server: its run id is %s, and some show %s", runID, strings.Join(others, ", ")), node.OtherProcessAdvice)
+		r.add(Warning, fmt.Sprintf("not all sentinels watch this server: its run id is %s, and some show %s", runID, strings.Join(others, ", ")), trust.OtherProcessAdvice)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file concludes whether locks are granted. It counts the answers to a test write, which take the path of an
@@ -37,7 +38,7 @@ const (
 // silent if one bucket is, so all its buckets are asked regardless.
 func testWrites(ctx context.Context, s *nodeset.Set, answered []int) map[*node.Voter]node.Answer {
 	sites := slices.DeleteFunc(slices.Clone(s.SealSites), func(v *node.Voter) bool {
-		return v.Config().Kind != node.Bucket && !slices.Contains(answered, v.Config().Index)
+		return v.Config().Kind != trust.Bucket && !slices.Contains(answered, v.Config().Index)
 	})
 	answers, _ := s.AskVotesOf(ctx, sites) // errors are also in the answers
 
@@ -76,7 +77,7 @@ func ballotOf(s *nodeset.Set, site *node.Voter, a *node.Answer) ballot {
 
 	// An acquire writes a seal that is needed, which Check must not. If no quarantine is left then, it tries again.
 	needsSeal, _ := site.NeedsSeal()
-	maySeal := s.Deployment.ForeignError() == nil && s.Deployment.MembershipError() == nil
+	maySeal := s.Deployment.ForeignError() == nil && s.Deployment.Survey().Unverified == nil
 	switch {
 	case !needsSeal, !maySeal, !isAboutSeal(a):
 		return noVote
@@ -174,7 +175,7 @@ func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 		return "only an acquire would show whether locks are granted"
 	case v.Percent > 0:
 		return fmt.Sprintf("%d %% of the locks are granted, and the others have no quorum", v.Percent)
-	case s.Deployment.SealMismatch() != nil && s.Deployment.IsInForce():
+	case s.Deployment.SealMismatch() != nil && s.Deployment.Survey().IsInForce:
 		// A new client may win its first round on the other nodes, before it has read that seal.
 		return "a node is sealed for another setting, so no lock is granted once that node has answered"
 	case s.Deployment.SealMismatch() != nil:
@@ -186,7 +187,7 @@ func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 // describeReserve says how many failures the locks survive.
 func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 	onCluster := len(s.Owners) > 0
-	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Plain })
+	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != trust.Plain })
 
 	more := ""
 	if v.Voting < v.Nodes {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
@@ -19,7 +19,7 @@ import (
 // This file is the failovers of a group (group_test.go), and what must hold around them.
 
 // groupQuarantine is for how long a promoted replica that may lack a lock does not vote.
-var groupQuarantine = seal.Quarantine(stormTTL) + node.DeposedFor
+var groupQuarantine = seal.Quarantine(stormTTL) + trust.DeposedFor
 
 // failoverTTL is the TTL of long leases and mutexes on a group. It exceeds groupQuarantine, so that their keys are still
 // there when the new master votes.
@@ -60,7 +60,7 @@ func (s *storm) checkReleasedLocksAreFree() {
 		return // a ticket that nobody redeems keeps its keys
 	}
 
-	interleave.Sleep(node.DeposedFor + stormTTL)
+	interleave.Sleep(trust.DeposedFor + stormTTL)
 	for _, key := range s.nodes[0].Keys() {
 		for _, token := range holders(s.nodes[0], key) {
 			if strings.HasPrefix(untagged(key), keyPrefix) && (!s.workload.mutexes || s.freedValues[token]) {
@@ -105,7 +105,7 @@ func (s *storm) isolateMaster() {
 		}
 	}
 	if g.stopsAlone {
-		interleave.AfterFunc(node.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0]) })
+		interleave.AfterFunc(trust.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0]) })
 	}
 
 	g.promote(replicated)
@@ -113,7 +113,7 @@ func (s *storm) isolateMaster() {
 	g.depose()
 }
 
-// isolateGuardedMaster is isolateMaster with min-replicas-to-write: the old master stops taking writes within node.DeposedFor.
+// isolateGuardedMaster is isolateMaster with min-replicas-to-write: the old master stops taking writes within trust.DeposedFor.
 func (s *storm) isolateGuardedMaster() {
 	s.group.stopsAlone = true
 	s.isolateMaster()

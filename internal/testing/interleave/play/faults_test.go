@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
@@ -287,7 +287,7 @@ func (s *storm) moveAddresses() {
 		}
 	}
 	s.startCaller(s.begin(s.setting()))
-	interleave.Sleep(seal.Quarantine(stormTTL) + node.DeposedFor + stormTTL)
+	interleave.Sleep(seal.Quarantine(stormTTL) + trust.DeposedFor + stormTTL)
 }
 
 // breakLeases calls Break on one holder after another. Two may hold the lock then, but a broken lease must not go on.

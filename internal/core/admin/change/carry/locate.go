@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/cluster"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file finds the sites of a lock's records on the old and the new list. In a Cluster they follow from the lock's
@@ -15,7 +15,7 @@ import (
 // sitesOf returns the sites of set that store the locks of a share. votesOf gives the number of votes of each Cluster.
 func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sites []site) {
 	for _, v := range set.Voters {
-		if v.Config().Kind != node.Bucket {
+		if v.Config().Kind != trust.Bucket {
 			sites = append(sites, v)
 		}
 	}
@@ -69,7 +69,7 @@ func (mv *move) sharesOf(name string, found []site) []int {
 
 	explained := func(share int) int {
 		withKeys := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
-			return at.Config().Kind != node.Bucket || !slices.Contains(found, at)
+			return at.Config().Kind != trust.Bucket || !slices.Contains(found, at)
 		})
 		return len(withKeys)
 	}
