@@ -124,7 +124,7 @@ inline tick() {
 	if :: SETTING && CUT == ALONE && !lasts(0) -> n[0].mute = 1 :: else fi
 }
 
-/* Lookups (internal/core/node/failover.go). */
+/* Lookups (internal/core/trust/failover.go). */
 
 #define reckons (KIND == SENTINEL || !has(only_sentinel))
 

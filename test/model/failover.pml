@@ -259,7 +259,7 @@ inline restart(asReplica, withId) {
 	if :: cutOn == s -> cut = 0; cutOn = 0 :: else fi
 }
 
-/* The name that moves (internal/core/sentinel/process.go and node/watched.go). A lookup is one step here, may miss any one
+/* The name that moves (internal/core/sentinel/process.go and trust/watched.go). A lookup is one step here, may miss any one
  * sentinel, and is trusted for as long as an epoch. Clients reach either process at any time, by old and new connections. */
 
 #define isTwin (MOVES && s == TWIN)
@@ -296,7 +296,7 @@ inline replaceSentinel() { printf("a sentinel's name moves too\n"); shows[a] = T
 inline reset() { printf("a sentinel is reset\n"); shows[a] = BLANK; linked[a] = moved }
 inline goBlind() { printf("a sentinel gets no INFO\n"); shows[a] = BLIND; linked[a] = 0 }
 
-/* Seals (internal/core/node/eligible.go and origin.go). An endpoint's term is known only to clients that have seen the
+/* Seals (internal/core/trust/readseal.go and origin.go). An endpoint's term is known only to clients that have seen the
  * successor, so the model does without it. Only slot.pml needs a Cluster's. */
 
 #define sameProcess ((n[s].originRun == runOf(s) || !has(same_run) && n[s].originRun != 0) && (n[s].id2 == 0 || !has(never_replica)))
@@ -319,7 +319,7 @@ inline writeSeal(ticks) {
 	wrote()
 }
 
-/* internal/core/node/spared.go. The model leaves out the limit by the uptime, which only lengthens a quarantine. */
+/* internal/core/trust/spared.go. The model leaves out the limit by the uptime, which only lengthens a quarantine. */
 #define neverVoted ((n[s].hasRead || !has(heir_promoted)) && n[s].originRun != 0 && n[s].id2 == n[s].originId && \
 	n[s].sealTerm < e && n[s].left == 0 && (n[s].evicted == 0 || !has(heir_whole)))
 #define unwatched (isTwin && !isHeir(s) -> owedTwin : 0)
@@ -354,7 +354,7 @@ inline renewOrigin() {
 	n[s].originRun = runOf(s); n[s].originId = n[s].id; wrote()
 }
 
-/* The inquiry (internal/core/node/inquiry.go): s is the new master, a the former one, and b the third server. */
+/* The inquiry (internal/core/trust/inquiry.go): s is the new master, a the former one, and b the third server. */
 
 #define ledSince(i, t) (master(t) == i || t < 1 && epoch >= 1 && master(1) == i || t < 2 && epoch >= 2 && master(2) == i || epoch >= 3 && master(3) == i)
 #define asksThird (KIND == CLUSTER && assumed(SHARD_KNOWN) && (n[b].replica || ledSince(b, n[s].formerTerm)))
@@ -387,7 +387,7 @@ inline cutQuarantine() {
 
 /* The lease, and its rival. */
 
-/* internal/core/node/predecessor.go */
+/* internal/core/trust/predecessor.go */
 #define predecessorRetired (PREDECESSOR && e > backedIn && runOf(master(backedIn)) == backedBy && n[master(backedIn)].replica && \
 	(e == backedIn + 1 || !assumed(NONE_UNSEEN)) && (!isTwin || n[s].hasRead || !has(only_for_heir)))
 /* confirm.pml has how a holder knows that its backing outlasts the earlier epochs. */

@@ -73,7 +73,7 @@ inline tick() {
 
 inline keepKey() { printf("the node keeps the key a tick longer\n"); life++ }
 
-/* The node forgets, and is sealed again (internal/core/node/eligible.go, seal.lua). */
+/* The node forgets, and is sealed again (internal/core/trust/readseal.go, seal.lua). */
 
 inline flush() {
 	printf("the node is flushed, or restarts empty\n");
@@ -150,7 +150,7 @@ inline runLateDelete(c) {
 	if :: owner == c && t[c].lateDeleteHits || !has(delete_own) -> owner = NOBODY; life = 0 :: else fi
 }
 
-/* Answers (internal/core/node/replies.go, RecordVote and RecordExtend of protocol.State). The library counts fewer: it
+/* Answers (internal/core/trust/answer.go, RecordVote and RecordExtend of protocol.State). The library counts fewer: it
  * does not count a renewal that had to set the key again after somebody deleted it. */
 
 #define grantCounts(c) ((!t[c].outdated || !has(late_grant)) && (!t[c].inQuarantine || !has(quarantine)))

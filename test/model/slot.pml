@@ -77,7 +77,7 @@ inline winBack() {
 }
 
 #define rightId (slot.sealId == id[shard] || !has(own_id) && slot.sealId != 0)
-/* internal/core/node/owner.go */
+/* internal/core/trust/owner.go */
 #define keptReplicas ((link[shard] != LOST || !has(none_lost)) && (link[shard] != UNNOTICED || !has(all_listed)))
 #define sealed (rightId && (!slot.older || keptReplicas && has(other_slots) && !COMPARED))
 #define votes (sealed && slot.left == 0)

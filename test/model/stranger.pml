@@ -5,7 +5,7 @@
  *
  * The rival has two configured addresses, and the owner's, which it has learned. Each may lead to any server at any time,
  * and an open link stays where it is. Whether a majority of the masters answers is left to chance: confirm.pml has why a
- * majority names the right owner. The rules about replies and leaving are also those of a Sentinel group (internal/core/node/home.go). */
+ * majority names the right owner. The rules about replies and leaving are also those of a Sentinel group (internal/core/locate/home.go). */
 
 #include "common.pml"
 

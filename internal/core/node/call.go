@@ -42,7 +42,7 @@ type Call struct {
 	// Written, if not nil, gets a signal whenever the call has been written to a connection, unless it is full.
 	Written chan<- struct{}
 
-	// What has happened to it. The pipeline sets these (replies.go, late.go), and never clears them.
+	// What has happened to it. The pipeline sets these (rerun.go, late.go), and never clears them.
 	resumed   bool // an earlier run found that the server lacked its script (NOSCRIPT), or denied one shared with other calls
 	retried   bool // the single retry is used up: by a broken connection, a connection check or an extend's missed deadline
 	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline

@@ -11,9 +11,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file decides when a node's master is looked up, and passes the results to package trust, which says what they
-// prove. The Follower performs the lookups. The pipeline asks for one in the background while calls are being sent, and
-// never while it is idle. Calls wait for it only if the last confirmation is about to expire, as after an idle period.
+// This file decides when a node's master is looked up. The Follower performs the lookups, and master.go passes their results
+// on. The pipeline asks for one in the background while calls are being sent, and never while it is idle. Calls wait for it
+// only if the last confirmation is about to expire, as after an idle period.
 
 // The minimum intervals between confirmations. A lookup starts only after the previous one has finished, and calls wait
 // only if two are ConfirmationTTL apart, so these intervals do not depend on the round-trip time.
@@ -32,8 +32,8 @@ func (p *Pipeline) mustAwaitConfirmation(now clock.Moment) bool {
 		return p.isProbed(now) && p.lacksProbe(now)
 	}
 
-	now.Mono += p.replyTime()
-	return p.trust.IsUnconfirmed(now.Instant)
+	now.Mono += p.replyTime() // the confirmation has to be valid when the replies come
+	return p.trust.Status(now).IsUnconfirmed
 }
 
 // confirmEvery returns the least interval between two confirmations.
@@ -98,49 +98,9 @@ func (p *Pipeline) replyTime() time.Duration {
 	return min(max(p.Timeout, p.pace.lastTrip), trust.ConfirmationTTL/3)
 }
 
-// lookupOf describes a lookup that began at asked, and has just ended.
-func (p *Pipeline) lookupOf(asked clock.Instant, now clock.Moment) trust.Lookup {
-	return trust.Lookup{Began: asked, Ended: now.Instant, ReplyTime: p.replyTime()}
-}
-
 // endLookupWait is called before a lookup is recorded. If calls have waited for it, their node timeout starts now.
 func (p *Pipeline) endLookupWait(now clock.Moment) {
 	if p.mustAwaitConfirmation(now) {
-		p.progressAt = now.Mono
-	}
-}
-
-// confirmMaster records that a lookup that began at asked has confirmed m as the master of a Sentinel group or an
-// endpoint. moved says that m is another server than before.
-func (p *Pipeline) confirmMaster(m trust.MasterInfo, moved bool, asked, now clock.Moment) {
-	p.endLookupWait(now)
-	p.trust.ConfirmMaster(m, moved, p.lookupOf(asked.Instant, now))
-	if moved {
-		p.leaveOldMaster()
-	}
-}
-
-// leaveOldMaster gives up the connection, since another server is the master now.
-func (p *Pipeline) leaveOldMaster() {
-	p.drop()
-	p.reports.add(Event{Moved: true})
-}
-
-// confirmOwner records that a lookup that began at asked has named o as the owner of the bucket, which is connecting.
-func (p *Pipeline) confirmOwner(o trust.Owner, asked, now clock.Moment) {
-	p.endLookupWait(now)
-	p.trust.ConfirmOwner(o, p.lookupOf(asked.Instant, now))
-}
-
-// confirmEpoch records that a lookup that began at asked has named the same owner of a connected bucket, under epoch.
-func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
-	haveWaited := p.mustAwaitConfirmation(now)
-	mustReconnect := p.trust.ConfirmEpoch(epoch, p.lookupOf(asked.Instant, now))
-
-	switch {
-	case mustReconnect:
-		p.drop()
-	case haveWaited:
 		p.progressAt = now.Mono
 	}
 }
@@ -164,9 +124,7 @@ func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
 // old.ID means the server that was connected last. newMaster is the ID of its successor, or "" if that is not known
 // yet.
 func (v *Voter) RecordReplaced(old trust.OldMaster, newMaster string) {
-	v.change(func(p *Pipeline) {
-		p.trust.RecordReplaced(old, newMaster)
-	})
+	v.change(func(p *Pipeline) { p.trust.RecordReplaced(old, newMaster) })
 	v.askOldMasters() // outside change, since it takes v.mu
 }
 

@@ -155,21 +155,3 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 	})
 	second.close()
 }
-
-// takeSecond removes and returns the connection that has replaced a late one. It is not usable if there is none, or if
-// the master may have changed since it was dialled. The caller must then close it.
-func (v *Voter) takeSecond() (d dialled, usable bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-
-	d = v.second
-	v.second = dialled{}
-	return d, d.conn != nil && v.secondDrops == v.pipeline.drops
-}
-
-// abortIfDue closes a silent connection that the pipeline has given up, which fails its batches. v.mu must be held.
-func (v *Voter) abortIfDue() {
-	if v.pipeline.mustAbort() {
-		v.wg.Go(v.conn.Close) // in the background, since Close may block and v.mu is held
-	}
-}

@@ -251,18 +251,3 @@ func (p *Pipeline) replace() {
 	p.drop()
 	p.isEndingConn = true // drop does that only in phaseOpen, and the first connection check may be the late reply
 }
-
-// mustAbort reports whether the driver must close the connection without waiting for its batches.
-func (p *Pipeline) mustAbort() bool {
-	if !p.silent {
-		return false
-	}
-
-	if p.isVoterClosing {
-		return true
-	}
-
-	// A connection that is to end may lead to a replaced master. Its late replies would be counted under the
-	// confirmation of the successor.
-	return p.isEndingConn //mutant:SlowOldMaster false
-}

@@ -184,41 +184,6 @@ func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
 	}
 }
 
-// oweRelease records a release as an owed delete, unless nothing of its token was sent to the node or the token Recurs.
-func (p *Pipeline) oweRelease(c *Call) {
-	//mutant:LateUndo,DeleteAhead if c.Token != nil && c.Undo && !c.Token.IsDeletable() { return }
-	d, ok := p.deleteOf(c)
-	if ok { //mutant:NoDebts false
-		p.owed.add(d)
-	}
-}
-
-// deleteOf returns the delete that repeats the release c. It returns false if there must be none.
-func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
-	if c.Token == nil || !c.Token.Sent[p.Index] {
-		return d, false
-	}
-	// A later lease may have the same value, and a repeated delete would remove its key (hazard H2).
-	if c.Token.Recurs { //mutant:RecurringDebt false
-		return d, false
-	}
-
-	// The delete must do what the release would have done: keep the min hold, and remove only a reader's own entry.
-	d = owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
-	d.longUntil = time.Duration(c.Token.LongUntil.Load())
-	//mutant:KeptNot d.keepUntil = 0
-	d.call = p.Deployment.restoreCall(c.Token)
-	if !c.Undo {
-		d.crashKey = c.Token.CrashKey
-	}
-
-	// The trace keeps its whole lease in memory, so a delete has it no longer than necessary.
-	if c.Trace.isOpen() { //mutant:OwedUntraced false
-		d.trace = c.Trace
-	}
-	return d, true
-}
-
 // rememberLost records a broken connection, to be killed later. At maxLost the two oldest are merged into one that
 // cannot be killed, so that the deletes are still repeated for whatever they may write.
 func (p *Pipeline) rememberLost(c lostConn) {
@@ -292,28 +257,6 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
 }
-
-// appendCalls appends the calls that perform the delete.
-func (d *owedDelete) appendCalls(calls []backend.Call, now, maxTTL time.Duration) []backend.Call {
-	if d.call != nil {
-		d.call.Resumed = d.resumed
-		return append(calls, *d.call)
-	}
-	keep := max(0, clock.CeilMillis(d.keepUntil-now))
-	calls = append(calls, backend.Call{
-		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumed: d.resumed,
-		MarkerKey: d.crashKey, MaxTTL: maxTTL,
-		Shared: d.shared, //mutant:UnsharedDebt false
-	})
-	for i := range d.also {
-		n := &d.also[i]
-		calls = append(calls, backend.Call{Op: backend.Release, Key: n.Key, Token: d.Token, LabelKey: n.LabelKey, KeepFor: keep, Resumed: d.resumed})
-	}
-	return calls
-}
-
-// calls returns the number of calls that appendCalls appends.
-func (d *owedDelete) calls() int { return 1 + len(d.also) }
 
 // readCleanup processes the replies to the kills and owed deletes in b. If all lost connections are known to be dead,
 // an owed delete is done once it has been answered. If one cannot be killed (the user lacks the permission, or the
@@ -395,4 +338,35 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	if allDone {
 		p.owed.retryAt = 0 // the server takes deletes, so those that did not fit the batch need no pause
 	}
+}
+
+// readRelease updates the owed deletes after the reply to a release. It returns true if the call has become an
+// OpRecheck, which finds out whether the key is gone because the node lost its data.
+func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clock.Moment) (again bool) {
+	switch {
+	case code == backend.None || code == backend.Error:
+		p.oweRelease(c)
+	case len(p.lost) > 0:
+		p.oweRelease(c) // a lost connection may still write the key that was just deleted
+	default:
+		p.owed.cancel(c.Token.ID)
+		p.rememberRelease(c, now)
+	}
+
+	// An owed delete may expire only once the server has replied: a hung server may still run the acquire, however
+	// late.
+	if code != backend.None && c.Token != nil {
+		p.beginExpiry(p.owed.of[c.Token.ID], now)
+	}
+
+	// Only a holder needs to know why its key is gone. If the batch had a closing check, that has shown the reason.
+	if code != backend.Gone || c.Undo || checked {
+		return false
+	}
+
+	if c.Token != nil && !c.Token.Sent[p.Index] { // the key was never there
+		return false
+	}
+	c.Op = OpRecheck
+	return true
 }

@@ -308,24 +308,6 @@ func (p *Pipeline) wasRefused() bool {
 	return p.isDownForCallers() && !diag.IsTimeout(p.failure)
 }
 
-// markOpen opens the pipeline after a successful connection check.
-func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
-	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
-	p.phase = phaseOpen
-	p.progressAt = now.Mono
-	p.isEndingConn = p.wasDroppedSinceDial()
-	p.catchesUp = true
-
-	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
-	if !p.slow {
-		p.markUp()
-	}
-}
-
-// wasDroppedSinceDial reports whether the master may have changed since the last dial began, which may so have gone to the
-// old one.
-func (p *Pipeline) wasDroppedSinceDial() bool { return p.dropsAtDial != p.drops }
-
 // markUp ends a failure. The deletes that became owed during it are sent next.
 func (p *Pipeline) markUp() {
 	p.backoff = 0
@@ -414,15 +396,6 @@ func (p *Pipeline) endConnection() {
 		p.phase = phaseDown
 		p.mustDial = false
 	}
-}
-
-// drop gives up the connection, or the one being dialled: the master may have changed, a shared connection has ended,
-// or a second one is quicker. The driver closes it once its batches have returned, or at once if it is silent.
-func (p *Pipeline) drop() {
-	p.endIdleDials()
-	p.released.isLeft = true
-	p.drops++ // markOpen closes a connection whose dial began before this
-	p.isEndingConn = p.isEndingConn || p.phase == phaseOpen
 }
 
 // requeue queues calls that must be sent again. They keep their order, ahead of all newer calls, and their node timeout

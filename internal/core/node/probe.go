@@ -71,18 +71,3 @@ func (v *Voter) WantsSpare() bool {
 		return p.isProbed(now) && hasRoom
 	})
 }
-
-// RecordProbe records that a probe that began at asked has reached d, and drops the connection to any other server.
-func (v *Voter) RecordProbe(d trust.Destination, asked clock.Moment) {
-	v.change(func(p *Pipeline) {
-		if asked.Mono < p.dialBegan.Mono {
-			return // the pipeline's own connection is newer
-		}
-
-		// The old server may still answer, but other clients now get their locks from the new one.
-		moved := p.trust.RecordProbe(d, clock.Quick(v.clock).Instant)
-		if moved { //mutant:MoveIgnored false
-			p.leaveOldMaster()
-		}
-	})
-}

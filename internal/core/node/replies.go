@@ -175,37 +175,6 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, verdict *trust.Verd
 	return a, again
 }
 
-// readRelease updates the owed deletes after the reply to a release. It returns true if the call has become an
-// OpRecheck, which finds out whether the key is gone because the node lost its data.
-func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clock.Moment) (again bool) {
-	switch {
-	case code == backend.None || code == backend.Error:
-		p.oweRelease(c)
-	case len(p.lost) > 0:
-		p.oweRelease(c) // a lost connection may still write the key that was just deleted
-	default:
-		p.owed.cancel(c.Token.ID)
-		p.rememberRelease(c, now)
-	}
-
-	// An owed delete may expire only once the server has replied: a hung server may still run the acquire, however
-	// late.
-	if code != backend.None && c.Token != nil {
-		p.beginExpiry(p.owed.of[c.Token.ID], now)
-	}
-
-	// Only a holder needs to know why its key is gone. If the batch had a closing check, that has shown the reason.
-	if code != backend.Gone || c.Undo || checked {
-		return false
-	}
-
-	if c.Token != nil && !c.Token.Sent[p.Index] { // the key was never there
-		return false
-	}
-	c.Op = OpRecheck
-	return true
-}
-
 // readAcquire notes what the acquire c has left on the server. If a grant does not count, its key stays until the token has
 // ended: other nodes may still make the token a lease, and a late delete would then remove a key that counts.
 func (p *Pipeline) readAcquire(c *Call, a *Answer) {

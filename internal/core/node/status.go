@@ -95,10 +95,8 @@ func (v *Voter) WasSent(t *Token) bool {
 	return guarded(v.ForKey(t.RoutingKey), func(p *Pipeline, _ clock.Moment) bool { return t.Sent[p.Index] })
 }
 
-// IsUnconfirmed is [trust.State.IsUnconfirmed].
-func (v *Voter) IsUnconfirmed() bool {
-	return guarded(v, func(p *Pipeline, now clock.Moment) bool { return p.trust.IsUnconfirmed(now.Instant) })
-}
+// IsUnconfirmed reports whether the master's last confirmation has expired.
+func (v *Voter) IsUnconfirmed() bool { return v.status().IsUnconfirmed }
 
 // IsDown reports whether the node is down for callers, so that most calls fail at once (see [Pipeline.Submit]).
 func (v *Voter) IsDown() bool {

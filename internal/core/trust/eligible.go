@@ -102,7 +102,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s Verdict, read 
 	case r.Code != backend.OK:
 		err := n.keys().Explain(r.Err)
 		return Verdict{vote: failVote(err), err: err, EndsConn: diag.DropsConn(r.Err)}, false
-	case n.IsUnconfirmed(now.Instant):
+	case n.isUnconfirmed(now.Instant):
 		return Verdict{vote: vote.Failed, err: n.whyUnconfirmed(), EndsConn: true}, false
 	case n.watched.excludes(n.runID()): //mutant:ConnectedStays,KeptPipelines false // the sentinels showed none at the connection check
 		// The master's address has led to another process than the one whose run_id the sentinels show (watched.go).

@@ -23,9 +23,9 @@ const DeposedFor = 12 * time.Second
 // late.
 const ConfirmationTTL = DeposedFor / 2
 
-// IsUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count. It is
+// isUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count. It is
 // always false for a Plain node.
-func (n *State) IsUnconfirmed(now clock.Instant) bool {
+func (n *State) isUnconfirmed(now clock.Instant) bool {
 	//mutant:OldMaster if n.config.Kind == Bucket { return false }
 	//mutant:Unheard if n.isGroup() { return false }
 	return n.config.Kind != Plain && now.LongestSince(n.confirmedAt) > ConfirmationTTL
@@ -42,7 +42,7 @@ func (n *State) recordConfirmation(l Lookup) {
 	// After a gap in the confirmations a failover may have been missed, so the term is compared again.
 	repliesAt := l.Ended
 	repliesAt.Mono += max(0, l.ReplyTime)
-	if n.IsUnconfirmed(repliesAt) { //mutant:RestedTrust false
+	if n.isUnconfirmed(repliesAt) { //mutant:RestedTrust false
 		n.seal.recheckTerm = true
 	}
 
@@ -93,7 +93,7 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, l Lookup) {
 
 	// Renewals wait for an old master's confirmations to expire, counted from naming.since (oldMastersCountFor). That
 	// time restarts whenever another master may have been confirmed in between.
-	isNamedAnew := moved || m.Epoch != n.term.epoch || n.IsUnconfirmed(now)
+	isNamedAnew := moved || m.Epoch != n.term.epoch || n.isUnconfirmed(now)
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
 		n.naming.since = now
 	}

@@ -81,7 +81,7 @@ func (s observation) hasOwnSettings() bool {
 	return s.answered && isOwn
 }
 
-// observe records the observation of node i, and reports whether the other pipelines should be woken. newlyUnsealed
+// observe records the observation of node i, and reports whether the other nodes may now want something. newlyUnsealed
 // says that the node has just been found to need a seal. Observations older than maxAge then no longer count, so those
 // nodes are checked again.
 func (m *Membership) observe(i int, s observation, newlyUnsealed bool, maxAge time.Duration) (wake bool) {
@@ -102,7 +102,7 @@ func (m *Membership) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 
 	m.needsAttention.Store(s.seal == seal.Foreign || m.nForeign.Load() > 0 || slices.ContainsFunc(m.observations, observation.needsSeal))
 
-	// The other pipelines have to read their seals again, or maySeal may have changed for them.
+	// The other nodes have to read their seals again, or maySeal may have changed for them.
 	return newlyUnsealed || wasVerified != m.isListVerified() || foreignBefore != m.nForeign.Load()
 }
 
@@ -173,7 +173,7 @@ func (m *Membership) nextCheckAt(i int) (time.Duration, bool) {
 	return m.observations[i].asked + RecheckEvery, !m.isListVerified() && slices.ContainsFunc(m.observations, observation.needsSeal)
 }
 
-// maySeal reports whether a pipeline may seal its node now. The list must be verified, and no node may have a foreign
+// maySeal reports whether a node may be sealed now. The list must be verified, and no node may have a foreign
 // seal that blocks all votes. Otherwise a client with N = 3 and one with N = 5 could both win after a single restart
 // (hazard H21).
 func (m *Membership) maySeal() bool {

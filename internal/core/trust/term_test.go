@@ -52,7 +52,7 @@ func TestAConfirmationBySentinelsExpires(t *testing.T) {
 		n.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, lookupAt(at(time.Hour)))
 		now := at(time.Hour + after)
 
-		require.Equal(t, over, n.IsUnconfirmed(now.Instant), after)
+		require.Equal(t, over, n.isUnconfirmed(now.Instant), after)
 		s := n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, now)
 		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.EndsConn, after)

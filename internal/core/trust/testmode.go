@@ -71,7 +71,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) Verdict {
 	needsCopy := r.Seal != "" && !got.EqualsOrCorrects(r.Origin)
 	shown := seal.Ours
 	if needsCopy {
-		shown = seal.Missing // makes the other pipelines check their nodes
+		shown = seal.Missing // has the other nodes checked
 	}
 	n.observeSeal(shown, needsCopy && !n.newSeal.needed, false)
 	n.newSeal.needed = needsCopy

@@ -2,7 +2,7 @@ package trust
 
 // This file records what the program does with the Locker, which decides whether this client may write seals at all.
 
-// EnableSealing allows the pipelines to seal nodes, also empty ones that an idle Locker has left alone. It is called
+// EnableSealing allows the States to seal nodes, also empty ones that an idle Locker has left alone. It is called
 // when a lock is requested.
 func (m *Membership) EnableSealing() {
 	// Every acquire comes here, and loads do not contend as stores would.
@@ -15,8 +15,8 @@ func (m *Membership) EnableSealing() {
 // IsSealingEnabled reports whether EnableSealing has been called.
 func (m *Membership) IsSealingEnabled() bool { return m.sealingEnabled.Load() }
 
-// BeginManualSeal stops the pipelines from sealing nodes until EndManualSeal is called. Code that writes seals itself
-// must call it, or a pipeline may be first and begin a quarantine.
+// BeginManualSeal stops the States from sealing nodes until EndManualSeal is called. Code that writes seals itself
+// must call it, or a State may be first and begin a quarantine.
 func (m *Membership) BeginManualSeal() { m.manualSeals.Add(1) }
 
 // EndManualSeal undoes one call of BeginManualSeal.
@@ -34,7 +34,7 @@ func (m *Membership) RecordUse() {
 	}
 }
 
-// mayRewriteSeal reports whether a pipeline may rewrite a valid seal.
+// mayRewriteSeal reports whether a State may rewrite a valid seal.
 func (m *Membership) mayRewriteSeal() bool {
 	return m.letsStatesSeal() && m.settings.HasQuarantine()
 }

@@ -1,0 +1,52 @@
+// Package trust decides whether the answers of a node count as votes.
+//
+// A [State] is the state machine of one node, and the States of a Locker share a [Membership]. The package starts no
+// goroutine, reads no clock and does no I/O. Its caller, the transport (package node), reports what has happened and when:
+//
+//	a connection was opened or has ended   ReadGreeting, AdoptGreeting, RecordDisconnect, RecordNoAnswer
+//	a batch was answered                   Identify, ReadHello, JudgeBatch, ReadSealReply, in this order
+//	a lookup has named the master          ConfirmMaster, ConfirmOwner, ConfirmEpoch, RecordProbe, RecordReplaced
+//	a lookup has ended                     EndLookup, RejectUnconfirmed
+//	other servers were asked               ReadPeers, EndQuery
+//
+// In return it gets a [Verdict] on each batch, by which [State.Answer] turns a reply into a vote. [Wants] are the actions
+// that the State asks for, and ClosingCheck and BeginSeal build their calls. [Status], [Survey] and the notices only
+// describe. No other package can write the state, or the vote of an [Answer].
+//
+// "A reviewer's path" in docs/design/safety.md has the order in which to read the files, and docs/design/proof.md the
+// argument. Promises (P2) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" is a
+// fault that a test build switches on, to show that a test notices it.
+//
+// # Words
+//
+// Package seal defines the seal, the quarantine and the modes. [Kind] lists the kinds of node.
+//
+//   - A check reads a server's role, replication ID and seal. The closing check is the last call of a batch. The connection
+//     check (Hello) also reads which process the server is, by its run_id.
+//   - A seal is stale if it has another replication ID than its server, and foreign if it has other settings than this client.
+//   - The origin is a key beside the seal that names the sealed process, and the cause of the quarantine.
+//   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of an address:
+//     a new connection, which shows where the address leads.
+//   - An epoch is the number that orders a node's masters. The term is the epoch that is stored with a seal.
+//   - The lag is for how long a replaced master may still grant locks. The long quarantine includes it, and the short one
+//     does not.
+//   - An inquiry asks the other servers of a group for proof that a quarantine may be shorter.
+//
+// # What makes an answer a vote
+//
+// judgeCheck in eligible.go has the conditions, in one place. Three kinds of server fail them:
+//
+//   - A restarted server has no seal, or has a seal with the replication ID of its earlier process (readSeal in
+//     readseal.go). It gets a new seal together with a quarantine key (sealing.go), once the other nodes have shown that the
+//     list is current (membership.go). It votes again when that key has expired, and the seal is as old by our own clock
+//     (quarantine.go).
+//   - A promoted replica has the seal that it copied from its master. Its promotion has given it a new replication ID, so
+//     that seal is stale too, and it gets the long quarantine.
+//   - An old master that has been demoted fails by its role. One that has not noticed its replacement has a valid seal, but
+//     its last confirmation expires before its successor's quarantine ends (failover.go). If it becomes the master again,
+//     its seal has an outdated term (term.go). A Plain node has weaker rules (address.go).
+//
+// Everything else shortens a quarantine, or lets a renewal count during one, and needs a proof: origin.go, spared.go,
+// inquiry.go and predecessor.go. Best effort has no quarantine, so a node is sealed again and keeps voting. Test mode has no
+// seal either (testmode.go).
+package trust
