@@ -13,6 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
+// This file probes the address of a plain node, and passes the result to the voter with the time at which the probe began.
+
 // Address is the [node.Follower] of a plain node. DNS or a proxy may move such an address while the voter stays
 // connected to the old server, and two clients would then lock on different servers. So an Address opens new
 // connections, and tells the voter which server they reach. The voter dials by itself, so a probe that fails costs no
@@ -44,7 +46,7 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	inspect(s.reply.Facts.RunID)
 
 	// Keep the connection to a master, since nothing else reaches that server once the address has moved. A server that
-	// refuses writes is no error here: the voter decides whether it has replaced ours.
+	// refuses writes is no error here: package trust decides whether it has replaced ours.
 	if isReplica(s.reply) {
 		s.RefusesWrites = true
 		s.conn.Close()
@@ -92,18 +94,6 @@ func (a *Address) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeo
 // may end early. The voter only rereads the seal, in case another client has shortened the quarantine.
 func (*Address) Peers(context.Context, trust.Question, time.Duration) trust.Peers {
 	return trust.Peers{}
-}
-
-// CloseSpares closes the kept connections, which a Locker without leases does not need.
-func (a *Address) CloseSpares() {
-	e := a.endpoint
-	e.mu.Lock()
-	defer e.mu.Unlock()
-
-	for _, k := range e.kept {
-		k.Close()
-	}
-	clear(e.kept)
 }
 
 // Close closes the kept connections, and waits for the goroutines of the Address. The voter must have been closed.

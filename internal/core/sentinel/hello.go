@@ -2,7 +2,6 @@ package sentinel
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -66,17 +65,6 @@ func hear(ctx context.Context, server backend.Listener, name string, timeout tim
 	}
 }
 
-// explainHelloError adds advice to the error of a subscription to the hellos.
-func explainHelloError(err error) error {
-	if errors.Is(err, errHiddenTLS) {
-		return diag.WrongTLS.Wrong("the failover client's Dialer", "", errHiddenTLS.Error()+"; "+ClientAdvice)
-	}
-	if strings.HasPrefix(err.Error(), "NOPERM") {
-		return diag.NoAccess.Refused(err, "let the user find the sentinels (ACL SETUSER name +subscribe &"+helloChannel+"), or "+ClientAdvice)
-	}
-	return fmt.Errorf("looking for the client's sentinels: %w", err)
-}
-
 // rosters has the sentinels that were heard, by master name.
 type rosters map[string]*roster
 
@@ -125,10 +113,4 @@ func (all rosters) choose(name string) (*roster, error) {
 	// master on which no other sentinel is heard.
 	r.size = max(r.size, 2) //mutant:OneHello skip
 	return r, nil
-}
-
-// includes reports whether a sentinel is in r, or knows one that is. An announced address may lead to another group with
-// the same master name: when it is reused, or if the user's Dialer leads into another network.
-func (r *roster) includes(s Report) bool {
-	return r.ids[s.ID] || slices.ContainsFunc(s.peerIDs, func(id string) bool { return r.ids[id] })
 }

@@ -1,12 +1,9 @@
 package sentinel
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -16,8 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file asks the sentinels which server is the master, for Watch.Master. For Shutdown it also asks whether a
-// failover is under way, which could undo the last releases (FindFailover).
+// This file asks the sentinels which server is the master, until a majority agrees. master.go acts on the result.
 
 // majority is the result of a successful lookup.
 type majority struct {
@@ -26,9 +22,6 @@ type majority struct {
 	discovered []string     // the sentinels that others have listed
 	witnesses  witnesses    // the sentinels that name the master
 }
-
-// errOutvoted is why a lookup no longer needs its late queries, if the other sentinels were a majority.
-var errOutvoted = errors.New("a majority has answered")
 
 // lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
 // master. A single sentinel may be on the wrong side of a partition. Several lookups run at once if one is late.
@@ -145,60 +138,6 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 	}
 }
 
-// ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
-// started outlasts its lookup, so that a distant sentinel gets a connection too. If it is late when the context needed
-// ends, it is cancelled, unless it becomes the sentinel's overdue query (overdue.go).
-func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
-	// An endpoint's query changes the current server, so it must end with its lookup.
-	if w.group.Endpoint != nil {
-		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
-	}
-
-	// Lookups end at a majority, so the last one may still be using the connection to this sentinel.
-	sem := w.askSem(addr)
-	select {
-	case sem <- struct{}{}:
-	case <-lookup.Done():
-		return Report{}, diag.ErrClosed
-	}
-	admitNext := sync.OnceFunc(func() { <-sem })
-	defer admitNext()
-
-	began := time.Now()
-	ctx, cancel := context.WithCancel(w.ctx)
-	defer cancel()
-	settle := func() {
-		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx, addr, began)
-		if !isKept {
-			cancel()
-		}
-	}
-	settleLater := sync.OnceFunc(func() { context.AfterFunc(needed, settle) })
-
-	var wasLate atomic.Bool
-	report, err := w.askMember(hedge.WithOvertime(ctx, func(err error) {
-		// The late query's connection may have been dropped, so the next lookup must be free to try another.
-		wasLate.Store(true)
-		admitNext()
-		settleLater()
-		hedge.ReportLate(lookup, err)
-	}), r, addr)
-
-	if !wasLate.Load() {
-		w.overdue.forget(addr)
-	}
-	return report, err
-}
-
-func (w *Watch) askSem(addr string) chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.askSems[addr] == nil {
-		w.askSems[addr] = make(chan struct{}, 1)
-	}
-	return w.askSems[addr]
-}
-
 // handleNoMaster returns the error for a lookup that is over or late, and has found no master. A failover client's
 // sentinels may have been replaced, so the Watch listens for them again.
 func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
@@ -210,81 +149,4 @@ func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
 		return view.failed[0].Err // an endpoint is its own only sentinel
 	}
 	return view.noMajorityError()
-}
-
-// Failover is a failover that a sentinel has shown, or that too few have ruled out. The zero value stands for none.
-type Failover struct {
-	from    string // the master that is being replaced
-	witness string // the sentinel
-
-	isPossible bool // none has shown one, but the silent sentinels could elect a leader among themselves
-}
-
-// IsShown reports whether a sentinel has shown the failover.
-func (f Failover) IsShown() bool { return f.witness != "" }
-
-// failoverPatience is for how long FindFailover waits for late sentinels. It is bounded so that the others are asked again.
-const failoverPatience = 3 * time.Second
-
-// FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
-// the leader of a failover knows of it at first, so one sentinel can show it, but it takes a majority to rule it out. known is
-// the result of the last call, which stands while its sentinel does not answer and the master is the same. The result
-// is zero for an endpoint, and while no sentinels are known.
-func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
-	r := w.roster.Load()
-	if w.group.Endpoint != nil || r == nil || r.doubleMaster != "" {
-		return Failover{}
-	}
-	if ctx.Err() != nil {
-		return known // a sentinel that was not asked is not silent
-	}
-
-	// Only the holder of the lookups' turn may read these fields.
-	last, err := hedge.InTurn(ctx, w.lookups, func(context.Context) (majority, error) {
-		return majority{master: w.follower.Now, discovered: w.discovered}, nil
-	})
-	if err != nil {
-		return cmp.Or(known, Failover{isPossible: true})
-	}
-	if known.from != last.master.Addr {
-		known = Failover{}
-	}
-
-	view := newMergedView(r.name, r.size)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
-	poll.Ask(slices.Concat(r.addrs, last.discovered))
-
-	search := w.home.NewSearch(r.addrs)
-	patience := time.After(failoverPatience)
-	for !poll.IsOver() {
-		// Late sentinels are awaited only while a majority is missing.
-		var until <-chan time.Time
-		if !poll.IsOnTime() {
-			if view.hasHeardMajority() {
-				break
-			}
-			until = patience
-		}
-		a, answered := poll.Next(until)
-		if !answered {
-			break
-		}
-
-		a = w.screenAnswer(search, r, view, a)
-		switch {
-		case a.Err != nil:
-			continue
-		case a.Value.showsFailoverFrom(last.master):
-			return Failover{from: last.master.Addr, witness: a.Addr}
-		case a.Addr == known.witness:
-			known = Failover{}
-		}
-		view.learn(a.Addr, a.Value)
-	}
-
-	// A leader needs the votes of a majority. If no majority has answered, the silent sentinels may have elected one.
-	isPossible := !view.hasHeardMajority() //mutant:SilentIsCalm false
-	return cmp.Or(known, Failover{isPossible: isPossible})
 }

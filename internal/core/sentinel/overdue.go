@@ -2,7 +2,9 @@ package sentinel
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -82,4 +84,61 @@ func (o *overdueQueries) await(lookup context.Context, addr string) error {
 		return diag.ErrClosed
 	}
 	return nil
+}
+
+// errOutvoted is why a lookup no longer needs its late queries, if the other sentinels were a majority.
+var errOutvoted = errors.New("a majority has answered")
+
+// ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
+// started outlasts its lookup, so that a distant sentinel gets a connection too. If it is late when the context needed
+// ends, it is cancelled, unless it becomes the sentinel's overdue query.
+func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
+	// An endpoint's query changes the current server, so it must end with its lookup.
+	if w.group.Endpoint != nil {
+		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
+	}
+
+	// Lookups end at a majority, so the last one may still be using the connection to this sentinel.
+	sem := w.askSem(addr)
+	select {
+	case sem <- struct{}{}:
+	case <-lookup.Done():
+		return Report{}, diag.ErrClosed
+	}
+	admitNext := sync.OnceFunc(func() { <-sem })
+	defer admitNext()
+
+	began := time.Now()
+	ctx, cancel := context.WithCancel(w.ctx)
+	defer cancel()
+	settle := func() {
+		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx, addr, began)
+		if !isKept {
+			cancel()
+		}
+	}
+	settleLater := sync.OnceFunc(func() { context.AfterFunc(needed, settle) })
+
+	var wasLate atomic.Bool
+	report, err := w.askMember(hedge.WithOvertime(ctx, func(err error) {
+		// The late query's connection may have been dropped, so the next lookup must be free to try another.
+		wasLate.Store(true)
+		admitNext()
+		settleLater()
+		hedge.ReportLate(lookup, err)
+	}), r, addr)
+
+	if !wasLate.Load() {
+		w.overdue.forget(addr)
+	}
+	return report, err
+}
+
+func (w *Watch) askSem(addr string) chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.askSems[addr] == nil {
+		w.askSems[addr] = make(chan struct{}, 1)
+	}
+	return w.askSems[addr]
 }

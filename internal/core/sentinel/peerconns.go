@@ -13,7 +13,7 @@ import (
 )
 
 // This file keeps the connections of an inquiry from one round to the next (peers.go). A kept connection may lead to a
-// server that has since lost its address. That proves nothing false, since the voter knows the servers by their run_id
+// server that has since lost its address. That proves nothing false, since package trust knows the servers by their run_id
 // and their replication IDs.
 
 // keptPeers has the connections of the current inquiry. Its rounds do not overlap.

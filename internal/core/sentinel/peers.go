@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file collects the evidence with which the voter may shorten the quarantine after a failover: that the old master
+// This file collects the evidence with which package trust may shorten the quarantine after a failover: that the old master
 // has stepped down, and that the new one has all its locks. The old master is found among the replicas of the new one,
 // so that even a client that was never connected to it can query it.
 
@@ -48,13 +48,6 @@ func (w *Watch) Peers(ctx context.Context, q trust.Question, timeout time.Durati
 	}
 
 	return locate.AskPeers(master, first, others)
-}
-
-// currentMaster returns the address of the master that a majority last reported, and false once the Watch is closed.
-func (w *Watch) currentMaster() (string, bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.current, !w.closed
 }
 
 func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {

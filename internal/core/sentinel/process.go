@@ -2,18 +2,13 @@ package sentinel
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file finds out which process the sentinels watch at the master's address. A sentinel keeps its connection when a
-// host name moves, and so does a client, so one address can stand for two running masters. node/watched.go acts on the result.
+// host name moves, and so does a client, so one address can stand for two running masters. trust/watched.go acts on the result.
 
 // Sight says whether a sentinel knows the run_id of its master. It reads that from INFO, every 10 s.
 type Sight uint8
@@ -70,27 +65,9 @@ func (v *mergedView) master() (trust.MasterInfo, bool) {
 		}
 	}
 
-	// Sentinels show no run_id for up to 10 s after a failover. The voter then judges the server by its seal.
+	// Sentinels show no run_id for up to 10 s after a failover. Package trust then judges the server by its seal.
 	m.Unseen = true
 	return m, len(count) <= 1
-}
-
-// shownRunIDs returns the run_ids that sentinels show for the master that a majority names, sorted.
-func (v *mergedView) shownRunIDs() []string {
-	m, _ := v.namedMaster()
-	count := v.countRunIDs(m.Addr)
-	delete(count, "")
-	return slices.Sorted(maps.Keys(count))
-}
-
-// splitError returns the error for sentinels that agree on the master's address, but not on its process.
-func (v *mergedView) splitError(addr string) error {
-	return diag.LookUp{
-		Late: v.timedOut,
-		Text: fmt.Sprintf("no master of %q: its sentinels watch different processes at %s (run ids %s), and none has a majority",
-			v.name, addr, strings.Join(v.shownRunIDs(), ", ")),
-		Do: trust.OtherProcessAdvice,
-	}
 }
 
 // blindTo returns the reports of the sentinels that name addr, and get no INFO from it.
@@ -143,9 +120,4 @@ func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m trust.Mas
 func (w *Watch) lacksRunID(addr string) bool {
 	current, _ := w.currentMaster()
 	return addr == current && w.voter.Serves() && w.voter.RunID() == ""
-}
-
-// explainBlindProbe adds to the error of probeForBlind why a new connection was needed, and how to do without.
-func explainBlindProbe(addr string, err error) error {
-	return fmt.Errorf("the sentinels show no run id (let them log in and run INFO), so each lookup needs a new connection to the %w", explainMaster(addr, err))
 }

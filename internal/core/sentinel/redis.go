@@ -4,24 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/config"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
-	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
-	"github.com/redlock-go/redlock/internal/core/trust"
 )
+
+// This file connects to real sentinels and masters, and keeps an idle connection to each sentinel. report.go has the query.
 
 // Redis is the [Wire] to real sentinels and masters. Each Watch has its own copy, which keeps a connection to each
 // sentinel.
@@ -54,64 +48,6 @@ func (w *Redis) ListenMaster(ctx context.Context, addr, channel string, timeout 
 // Listen subscribes to +switch-master on the sentinel at addr.
 func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) (backend.Subscription, error) {
 	return w.dialer(w.Sentinel, addr).Listen(ctx, "+switch-master", timeout)
-}
-
-// A sentinel's address can move like a master's. The old sentinel may run on, with the same ID as the new one, and would
-// then count in a second majority for as long as a client keeps its connection (hazard H12).
-const (
-	// redialEvery is for how long a connection is used before a new one is tried. With trust.ConfirmationTTL it must stay
-	// below trust.DeposedFor.
-	redialEvery = 5 * time.Second
-	// maxRedial limits that try, so that a name server that hangs does not let the last confirmation expire.
-	maxRedial = trust.ConfirmationTTL / 3
-)
-
-// sentinelConn is a connection to a sentinel.
-type sentinelConn struct {
-	*redisconn.Client
-	dialled time.Time // when its address was last dialled, even in vain
-}
-
-func (c *sentinelConn) isRedialDue() bool {
-	byWallClock := time.Since(c.dialled.Round(0)) // the monotonic clock misses a suspend
-	return max(time.Since(c.dialled), byWallClock) >= redialEvery
-}
-
-// Ask queries the sentinel at addr about the named group. It uses the idle connection if there is one, and a new
-// connection if that is due, or if the idle one fails with anything but a timeout.
-func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (Report, error) {
-	askAnew := func(ctx context.Context) (Report, error) { return w.dialAndAsk(ctx, addr, name, timeout) }
-	conn := w.takeIdle(addr)
-	if conn == nil {
-		return askAnew(ctx)
-	}
-
-	// If the new connection fails, the old one goes on: an outage of DNS or a changed password must not end the leases.
-	if conn.isRedialDue() {
-		conn.dialled = time.Now()
-		limited, cancel := context.WithTimeout(ctx, maxRedial)
-		defer cancel()
-		report, err := hedge.InTime(limited, askAnew)
-		if err == nil {
-			conn.Close()
-			return report, nil
-		}
-	}
-
-	report, err := w.askAndKeep(ctx, conn, addr, name)
-	if err == nil || diag.IsTimeout(err) || ctx.Err() != nil {
-		return report, err
-	}
-	return askAnew(ctx)
-}
-
-func (w *Redis) dialAndAsk(ctx context.Context, addr, name string, timeout time.Duration) (Report, error) {
-	dialled := time.Now()
-	client, err := w.dialer(w.Sentinel, addr).Connect(ctx, timeout)
-	if err != nil {
-		return Report{}, Refusal(err)
-	}
-	return w.askAndKeep(ctx, &sentinelConn{client, dialled}, addr, name)
 }
 
 // takeIdle removes and returns the idle connection to a sentinel. It returns nil if there is none.
@@ -189,85 +125,6 @@ func (w *Redis) close() {
 // sets none on the command.
 var errUnread = errors.New("redlock: no reply")
 
-// askSentinel returns a sentinel's report on the named group. The master's address comes from GET-MASTER-ADDR-BY-NAME,
-// as in other clients, because during a failover that command is updated before SENTINEL MASTER. takesDouble says
-// that minisentinel may answer.
-func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takesDouble bool) (report Report, err error) {
-	id := redis.NewStringCmd(ctx, "sentinel", "myid")
-	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
-	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
-	others := redis.NewSliceCmd(ctx, "sentinel", "sentinels", name)
-	commands := []redis.Cmder{id, addr, master, others}
-	for _, cmd := range commands {
-		cmd.SetErr(errUnread)
-	}
-	batchErr := conn.Run(ctx, commands...)
-
-	report.isDouble = takesDouble && isDoubleRefusal(id.Err())
-	if err := id.Err(); err != nil && !report.isDouble {
-		return report, Refusal(cmp.Or(batchErr, err))
-	}
-	report.ID = id.Val()
-
-	switch err := addr.Err(); {
-	case errors.Is(err, redis.Nil):
-		return report, nil // the sentinel does not monitor this name, so Known stays false
-	case err != nil:
-		return report, Refusal(err)
-	case len(addr.Val()) != 2:
-		return report, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME returned a reply in an unknown format")
-	}
-	report.Known = true
-	report.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
-
-	if report.isDouble {
-		report.Age = clock.Longest
-		return report, nil
-	}
-	if err := errors.Join(master.Err(), others.Err()); err != nil {
-		return Report{}, Refusal(err)
-	}
-
-	report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64)
-	if err != nil {
-		return report, errors.New("SENTINEL MASTER shows no config-epoch")
-	}
-
-	// role-reported-time is how long the sentinel has seen this server as a master. Every failover resets it, and so
-	// does the sentinel's own restart.
-	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
-	if err != nil {
-		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
-	}
-	if age < 0 { // a sentinel times its own checks by that clock, so its view may be stale
-		return report, errors.New("its clock was set back to before it first saw the master, so restart this sentinel")
-	}
-
-	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one. The age and the
-	// run_id of the old master must not pass for those of the new one.
-	described := net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
-	report.Sight = Blank
-	if described == report.Master {
-		report.Age = clock.Of(age, time.Millisecond)
-		report.RunID = master.Val()["runid"]
-		report.Sight = sightOf(master.Val(), report.Age)
-	}
-	if slices.Contains(strings.Split(master.Val()["flags"], ","), "failover_in_progress") {
-		report.Replaces = described
-	}
-	report.Quorum, _ = strconv.Atoi(master.Val()["quorum"]) // 0 without one
-
-	for _, v := range others.Val() {
-		f := parsePairs(v)
-		peerAddr := ""
-		if f["ip"] != "" && f["port"] != "" {
-			peerAddr = net.JoinHostPort(f["ip"], f["port"])
-		}
-		report.AddPeer(f["runid"], peerAddr)
-	}
-	return report, nil
-}
-
 // parsePairs converts a flat list of names and values to a map.
 func parsePairs(v any) map[string]string {
 	list, _ := v.([]any)
@@ -277,46 +134,4 @@ func parsePairs(v any) map[string]string {
 		m[k], _ = list[i+1].(string)
 	}
 	return m
-}
-
-// RightsAdvice begins the advice for a sentinel user that lacks ACL rights.
-const RightsAdvice = diag.SentinelRightsAdvice
-
-// Refusal adds advice to an error from a sentinel. Errors that waiting does not fix become a [diag.Config].
-func Refusal(err error) error {
-	err = backend.WithoutArgs(err)
-	if err == nil {
-		return nil
-	}
-	where := " as " + diag.ForReader("SentinelPassword, or in an address as sentinel_password, or for FromEnv in ", "sentinel_password in the address, or in ") + config.SentinelPassword
-
-	// The first match wins, so the specific texts come before "unknown command".
-	for _, rule := range [...]struct {
-		word string
-		kind diag.Kind
-		do   string
-	}{
-		{"WRONGPASS", diag.NoAccess, "give the sentinels' own user and password" + where + diag.LateSecret()},
-		{"NOAUTH", diag.NoAccess, "the sentinel requires a password of its own; give it" + where},
-		{"NOPERM", diag.NoRight, diag.SentinelAdvice(err.Error())},
-		{"invalid password", diag.NoAccess, "give the sentinels' own password" + where + diag.LateSecret()},
-		{"without any password configured", diag.NoAccess, "the sentinel has no password; give none for the sentinels"},
-		{"Unknown sentinel subcommand", diag.NoCommand, "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
-		{doubleRefusal, 0, "this looks like minisentinel, so in tests only, use " + diag.Reader{}.TestMode()},
-		{"unknown command 'auth'", diag.NoCommand, diag.CommandAdvice},
-		{"unknown command `auth`", diag.NoCommand, diag.CommandAdvice},
-		{"unknown command", diag.WrongTopology, "this is not a sentinel; give the addresses of the sentinels, usually on port 26379, or if it is a single server, " + diag.AsServer()},
-	} {
-		if strings.Contains(err.Error(), rule.word) && diag.MayBeReply(err) {
-			return rule.kind.Refused(err, rule.do)
-		}
-	}
-
-	// Callers wait out any other refusal of a sentinel, such as protected mode, like an outage. It keeps its advice,
-	// but only a fault in the TLS settings becomes a configuration error.
-	explained := diag.Explain(err)
-	if e, ok := errtype.As[*diag.Config](explained); ok && !e.Kind.Has(diag.WrongTLS) && !errors.Is(err, diag.ErrConfig) {
-		return &diag.Hinted{Err: err, Do: e.Rule}
-	}
-	return explained
 }

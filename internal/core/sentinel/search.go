@@ -2,15 +2,10 @@ package sentinel
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
@@ -142,28 +137,6 @@ func (w *Watch) keepRoster(r roster, view *mergedView, found witnesses) {
 	w.group.client.confirmed.Store(&r)
 }
 
-var errOtherGroup = errors.New("another group's sentinel answers at this address")
-
-// askMember queries the sentinel at addr. For a failover client it must belong to r.
-func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, error) {
-	report, err := w.wire.Ask(ctx, addr, r.name, w.timeout)
-	if w.search == nil {
-		return report, err
-	}
-
-	// The second query logs in with the master's credentials; see newSearch.
-	if e, ok := errtype.As[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
-		w.search.needsPassword.Store(true)
-		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
-	}
-
-	// An announced address may lead to a sentinel of another group, which would name another master.
-	if err == nil && !r.includes(report) { //mutant:OtherSentinels false
-		return Report{}, errOtherGroup
-	}
-	return report, err
-}
-
 // newSearch returns the search of a Watch. It makes wire give the master's credentials to sentinels that ask for some,
 // since many deployments have one password for both.
 func newSearch(ctx context.Context, wire Wire) *search {
@@ -180,34 +153,4 @@ func newSearch(ctx context.Context, wire Wire) *search {
 		}
 	}
 	return s
-}
-
-// clientError returns the error of a failover client's lookup that has no majority in view. isOver is false while late
-// sentinels may still answer. If no lookup has ever succeeded, the sentinels were heard a moment ago. So if none
-// answers, they are not down but out of reach.
-func (w *Watch) clientError(view *mergedView, isOver bool) error {
-	err := view.noMajorityError()
-	isRefused := errors.Is(err, diag.ErrConfig)
-	isNew := w.group.client.confirmed.Load() == nil
-	what, _ := diag.Causes(view.failed)
-	lookup := diag.LookUp{Late: true, Do: ClientAdvice,
-		Text: fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s)", view.name, what)}
-
-	// The cases that do not return are faults that waiting does not fix. They become a configuration error below.
-	switch {
-	case isRefused && what != "": // too many sentinels refuse this client
-	case !isNew: // lookups have worked before, so this is an outage
-		return err
-	case len(view.ids) == 1 && what == "":
-		lookup = diag.LookUp{Text: fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray", view.name), Do: "make all sentinels monitor one master, or " + ClientAdvice}
-		if _, expectsOthers := view.onlyStrays(); expectsOthers { // they may be starting
-			return lookup
-		}
-	case len(view.reports) > 0: // some sentinels can be reached
-		text, do := diag.Advice(err, "")
-		return diag.LookUp{Late: view.timedOut, Text: text, Do: do + ", or " + ClientAdvice}
-	case !isOver:
-		return lookup
-	}
-	return diag.KindOfAll(view.failed).Wrong("failover client", "", lookup.Error())
 }

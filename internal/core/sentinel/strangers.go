@@ -6,8 +6,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 )
@@ -17,8 +19,9 @@ import (
 // witnesses.go has the rule for a stranger that has met our sentinels.
 
 var (
-	errStranger = &diag.Hinted{Err: errOtherGroup, Do: locate.StrangerAdvice}
-	errLeft     = errors.New("another group has taken the place of this one") // makes the lookup begin again
+	errOtherGroup = errors.New("another group's sentinel answers at this address")
+	errStranger   = &diag.Hinted{Err: errOtherGroup, Do: locate.StrangerAdvice}
+	errLeft       = errors.New("another group has taken the place of this one") // makes the lookup begin again
 )
 
 // hasConfiguredSentinels is false for an endpoint and a failover client, whose Watch.home stays empty.
@@ -131,4 +134,30 @@ func (w *Watch) Probe(ctx context.Context) []string {
 		},
 		LookUp: func(ctx context.Context) { _, _ = w.master(ctx, 0) }, // the voter reports a failure
 	})
+}
+
+// askMember queries the sentinel at addr. For a failover client it must belong to r.
+func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, error) {
+	report, err := w.wire.Ask(ctx, addr, r.name, w.timeout)
+	if w.search == nil {
+		return report, err
+	}
+
+	// The second query logs in with the master's credentials; see newSearch.
+	if e, ok := errtype.As[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
+		w.search.needsPassword.Store(true)
+		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
+	}
+
+	// An announced address may lead to a sentinel of another group, which would name another master.
+	if err == nil && !r.includes(report) { //mutant:OtherSentinels false
+		return Report{}, errOtherGroup
+	}
+	return report, err
+}
+
+// includes reports whether a sentinel is in r, or knows one that is. An announced address may lead to another group with
+// the same master name: when it is reused, or if the user's Dialer leads into another network.
+func (r *roster) includes(s Report) bool {
+	return r.ids[s.ID] || slices.ContainsFunc(s.peerIDs, func(id string) bool { return r.ids[id] })
 }
