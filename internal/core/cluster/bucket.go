@@ -1,14 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"strconv"
 	"sync"
+
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file holds the fixed mapping from lock names to slots. The mapping is part of the stored format: changing it
-// would require a different seal.
+// This file holds the fixed mapping from lock names to slots, and gives each bucket its voter. The mapping is part of the
+// stored format: changing it would require a different seal.
 
 // Buckets is the number of buckets among which lock names are divided. Each bucket has its own seal.
 const Buckets = 64
@@ -64,3 +69,27 @@ func BucketAt(share, vote, votes int) int {
 
 // bucketName names a bucket for errors and logs.
 func bucketName(vote string, k int) string { return vote + " bucket " + strconv.Itoa(k) }
+
+// Join creates the voter for one vote of the Cluster, and the voters of its buckets. The buckets get consecutive seal
+// indexes, starting at c.SealIndex.
+func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
+	c.Kind = trust.Bucket
+	c.ClusterVotes = vote.Cluster.Votes
+	o.testMode = c.Deployment.IsTestMode()
+	o.takesProxies = !c.Deployment.HasQuarantine()
+	o.patience = cmp.Or(o.patience, c.Patience)
+	o.lookupPace = hedge.Pace{Patience: o.patience}
+	c.Patience = o.patience
+
+	from, to := bucketsOf(vote.Index, c.ClusterVotes)
+	for k := from; k < to; k++ {
+		part := c
+		part.Name = bucketName(c.Name, k)
+		part.SealIndex = c.SealIndex + k - from
+		o.buckets[k] = node.NewVoter(part, &bucketDialer{owners: o, bucket: k, name: part.Name}, o.clock, w)
+	}
+
+	parts = o.buckets[from:to]
+	at := func(key string) int { return BucketFor(key, vote.Index, c.ClusterVotes) - from }
+	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
+}

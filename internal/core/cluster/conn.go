@@ -1,17 +1,12 @@
 package cluster
 
 import (
-	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file gives the voter of each bucket what looks like a connection of its own.
@@ -29,28 +24,6 @@ type bucketConn struct {
 
 	mu       sync.Mutex
 	inFlight []*batch // oldest first
-}
-
-// Attach makes c the bucket's connection. The voter may have dialed several at once, and calls it on the one that it
-// keeps. Attach confirms the owner to the voter, and reports the previous owner if it was replaced. It returns the
-// connection check and the Watchdog of the shared connection.
-func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
-	d := c.dialer
-	hello := c.link.hello
-	v := d.owners.buckets[c.bucket]
-	before := d.lastConnected
-	d.lastConnected = c.owner
-	d.lastAsked.Store(nil)
-
-	// The voter needs the count of replicas and the previous owner to judge whether it has missed a failover.
-	replicas := d.owners.lastView().countReplicas(c.owner.ID)
-	v.ConfirmOwner(trust.Owner{Epoch: c.owner.Epoch, Replicas: replicas, IsSame: before.ID == c.owner.ID}, c.asked)
-	if before.ID != "" && before.ID != c.owner.ID {
-		v.RecordReplaced(trust.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
-	}
-
-	d.owners.attach(c)
-	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered, Siblings: &c.link.siblings}, c.link.watchdog
 }
 
 // Send sends the calls, with the bucket's hash tag added to their keys.
@@ -138,28 +111,4 @@ func tagCall(c *backend.Call, tag string) {
 		}
 		c.Also = append(c.Also, n)
 	}
-}
-
-// PlacedVote is a Vote together with one Locker's Owners, through which it finds a master. Callers that wait for a lock
-// subscribe there, to be woken when it is released.
-type PlacedVote struct {
-	*Vote
-	Owners *Owners
-}
-
-// Listen subscribes to a channel on the master of the vote's first bucket. Other buckets may be on other masters, but a
-// Cluster forwards published messages to all its members.
-func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	addr, err := v.masterAddr(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return v.Cluster.Wire.Listen(ctx, addr, channel, timeout)
-}
-
-// NeedsHostnames reports whether TLS certificates are verified against each member's own host name. Lookups then prefer
-// the announced host names to IP addresses.
-func (c *Cluster) NeedsHostnames() bool {
-	w, ok := c.Wire.(*Redis)
-	return ok && w.Options.TLSConfig != nil && w.Options.TLSConfig.ServerName == ""
 }

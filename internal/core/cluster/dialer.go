@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
+
+// This file connects a bucket to the owner that a lookup has shown, over a link on which that owner has answered.
 
 // bucketDialer connects one bucket's voter to the bucket's owner. As the voter's [node.Follower] it also tells whether
 // that master is still the owner, and whether an earlier one has given up the bucket.
@@ -84,21 +85,6 @@ func (d *bucketDialer) dialOwner(ctx context.Context, queued node.Queued) (*buck
 	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
 }
 
-// suspect returns the owner for which the bucket wants a new lookup. That is the one that it has dialed last, whose
-// connection has failed or is silent. But a bucket that goes on trying by itself is content with a fresh lookup of
-// another, so that not each bucket of a silent master asks the others.
-func (d *bucketDialer) suspect(queued node.Queued) BucketOwner {
-	view := d.owners.published.Load()
-	lastAsked := d.lastAsked.Load()
-	if queued == node.NoCalls && view != nil && lastAsked != nil {
-		isNewer := view.asked.Mono > lastAsked.Mono
-		if isNewer && clock.Quick(d.owners.clock).LongestSince(view.asked.Instant) < freshFailure {
-			return BucketOwner{}
-		}
-	}
-	return *cmp.Or(d.lastDialed.Load(), new(BucketOwner))
-}
-
 // connect returns a link to master whose connection check is answered, and on which the member with the given node ID
 // answers. A bucket that is still connected dials only because its link was silent, so connect then waits for a link
 // other than its present one. dialsBefore is for member.connectSince.
@@ -129,21 +115,4 @@ func (d *bucketDialer) connect(ctx context.Context, master *member, id string, d
 // Confirm looks up the owners, unless that was done recently for another bucket, and reports the result to the voter.
 func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
 	return d.owners.confirm(ctx, d.bucket)
-}
-
-// HasSteppedDown queries an old owner of the bucket directly, and reports whether it has given up the bucket. The voter asks
-// after a change of owner: during the quarantine, a renewal counts only if no old owner can still grant the lock.
-func (d *bucketDialer) HasSteppedDown(_ context.Context, old trust.OldMaster, _ time.Duration) bool {
-	m := d.owners.retain(old.Addr)
-	defer d.owners.release(m)
-
-	view := m.fetchView()
-	return view != nil && view.hasYielded(d.bucket, old.ID)
-}
-
-// hasYielded reports whether v holds only the reply of the member with the given ID, and that reply shows another owner
-// of bucket k.
-func (v *mergedView) hasYielded(k int, id string) bool {
-	owner := v.Owners[k].ID
-	return len(v.answered) == 1 && v.hasAnswered(id) && owner != "" && owner != id
 }

@@ -15,33 +15,30 @@
 // An address proves nothing, since it may pass to another server. A lookup counts only the replies of the client's own
 // Cluster (replies.go), and a bucket uses only a link on which its owner's node ID has answered (sender.go).
 //
+// Owners only tells the voters what it finds. Package trust decides whether a bucket's answers count; see "What makes an
+// answer a vote" in internal/core/trust/doc.go.
+//
 // # Words
 //
+//   - A bucket is a share of the locks. It lives in one slot, and is a node with its own seal. A vote is a set of buckets that
+//     a quorum counts as one node.
 //   - The owner of a bucket is the master that serves its slot. A member is any server of the Cluster. Redis calls
 //     that a node, but in "the node list", which the user gives to a Locker, a node is a vote.
 //   - A lookup asks the members for the owners, and its result is a view.
-//   - A stranger is a server of another Cluster.
-//   - A link is the shared connection to a member. It begins with the connection check, which asks the server what it is.
-//   - A request is late after the node timeout, and its link is then silent. With overtime the request goes on, although
-//     its caller fails (package hedge).
-//   - The seal is the key by which clients know that a bucket has lost no locks. A stale seal starts a quarantine, in
-//     which the bucket does not vote.
+//   - A link is the shared connection to a member. It begins with the connection check, and is silent while a request is late.
 //
-// Hazards (H12) are listed in docs/design/guards.md.
+// Package trust defines checks, confirmations and inquiries, package locate strangers, and package hedge late requests and
+// overtime. Hazards (H12) are listed in docs/design/guards.md.
 //
-// # How a failover is noticed
+// # Lookups
 //
-// Start at Owners.refresh in owners.go. It sends CLUSTER NODES to the masters and waits for a majority of them
+// Start at Owners.refresh in confirm.go. It sends CLUSTER NODES to the masters and waits for a majority of them
 // (lookup.go), since a single one may be an old master that does not know yet that it was replaced. A mergedView merges the
-// replies; the higher config epoch wins. refresh then confirms the owner of each connected bucket, or drops the
-// bucket's connection if the owner has changed. A bucket votes only if its owner was confirmed within
-// [trust.ConfirmationTTL].
+// replies; the higher config epoch wins (view.go). refresh then confirms the owner of each connected bucket, or drops the
+// bucket's connection if the owner has changed.
 //
 // A bucket asks for a lookup every [node.ConfirmEvery] while it sends calls. It also asks when it reconnects, as after
 // a MOVED or CLUSTERDOWN reply, unless a recent lookup already shows another owner. If it then reaches a new owner,
-// bucketConn.Attach in conn.go reports the old one to the voter as replaced. A slot migration is handled in the same
-// way.
-//
-// Package node decides whether a master's answers count, and quarantines a bucket on its new master. See "How a
-// failover is noticed" in internal/core/node/doc.go.
+// bucketConn.Attach reports the old one to the voter as replaced. A slot migration is handled in the same way. The voter
+// may then have the old owner (stepdown.go) and the other servers of its shard (peers.go) queried.
 package cluster

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// This file picks one address for each member, where the replies to CLUSTER NODES differ. Without cluster-announce-ip, a
-// member that restarts at a new IP address keeps the old one on its own line, while the others show the new one.
+// This file reads the members' addresses in the replies to CLUSTER NODES, and picks one for each member where they differ.
+// Without cluster-announce-ip, a member that restarts at a new IP address keeps the old one on its own line, while the
+// others show the new one.
 
 // witness says who has shown a member's address. A higher value is more likely to be right.
 type witness int
@@ -85,19 +88,66 @@ func (v *mergedView) workingAddrs() (addrs []string) {
 	return addrs
 }
 
-// answer is a member's own line in its reply.
-type answer struct {
-	id      string
-	askedAt string
-	shows   string // the address on that line
-}
-
-func (v *mergedView) hasAnswered(id string) bool {
-	return slices.ContainsFunc(v.answered, func(a answer) bool { return a.id == id })
-}
-
 // isDisputed reports whether no other member shows the address that the sender of a has shown for itself.
 func (v *mergedView) isDisputed(a answer) bool {
 	l := v.listings[a.id]
 	return l.witness == byItself || l.addr != a.shows
+}
+
+func (v *mergedView) addAddr(addr string) {
+	if !slices.Contains(v.addrs, addr) && len(v.addrs) < MaxAddrs {
+		v.addrs = append(v.addrs, addr)
+	}
+}
+
+// mastersAt returns the IDs of the masters that have slots and the given address.
+func (v *mergedView) mastersAt(addr string) (ids []string) {
+	for _, o := range v.mastersWithSlots() {
+		if o.Addr == addr {
+			ids = append(ids, o.ID)
+		}
+	}
+	return ids
+}
+
+// masterAddrs returns the addresses of the masters that have slots.
+func (v *mergedView) masterAddrs() (addrs []string) {
+	for _, o := range v.mastersWithSlots() {
+		addrs = append(addrs, o.Addr)
+	}
+	return addrs
+}
+
+// nodeAddr parses ip:port@cport[,hostname] into host:port. If the member does not know its own IP address, the host
+// comes from asked, the address at which it was queried.
+func nodeAddr(field, asked string, hostnames bool) (string, bool) {
+	field, rest, _ := strings.Cut(field, ",")
+	hostname, _, _ := strings.Cut(rest, ",")
+	field, _, _ = strings.Cut(field, "@")
+	i := strings.LastIndexByte(field, ':')
+	if i < 0 {
+		return "", false
+	}
+	host, port := field[:i], field[i+1:]
+
+	// A member with only TLS shows port 0. Like go-redis, use the port of the member that was asked.
+	if host != "" && port == "0" {
+		_, port, _ = net.SplitHostPort(asked)
+	}
+	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+		return "", false
+	}
+
+	// A word with "=" is an auxiliary field, such as shard-id, and no host name.
+	if hostnames && hostname != "" && !strings.Contains(hostname, "=") {
+		host = hostname
+	}
+	if host == "" {
+		var err error
+		host, _, err = net.SplitHostPort(asked)
+		if err != nil {
+			return "", false
+		}
+	}
+	return net.JoinHostPort(host, port), true
 }

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"net"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -10,27 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/locate"
 )
 
-// This file asks the Cluster's masters which of them owns each bucket. Owners.refresh acts on the result.
-
-// masterAddrs returns the addresses of the masters in the last successful lookup.
-func (o *Owners) masterAddrs() []string {
-	if view := o.lastView(); view != nil {
-		return view.masterAddrs()
-	}
-	return nil
-}
-
-// lookupAddrs returns the addresses that every lookup queries: the known masters and the configured members. It omits a
-// configured address that is an alias of a known master, so that each server has only one connection.
-func (o *Owners) lookupAddrs() []string {
-	addrs := o.masterAddrs()
-	for _, given := range o.Cluster.Addrs {
-		if !slices.Contains(addrs, o.aliases[given]) {
-			addrs = append(addrs, given)
-		}
-	}
-	return addrs
-}
+// This file asks the Cluster's masters which of them owns each bucket. confirm.go acts on the result.
 
 // lookUp queries the members at addrs and any masters that they list, concurrently, until a majority of the masters has
 // replied. A single one may be an old master that does not know yet that it was replaced (hazard H12). The remaining
@@ -99,11 +81,35 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 	}
 }
 
-// learnAliases remembers the addresses that the configured members have in view, where they differ.
-func (o *Owners) learnAliases(view *mergedView) {
-	for _, a := range view.answered {
-		if announced := view.listings[a.id].addr; announced != a.askedAt && slices.Contains(o.Cluster.Addrs, a.askedAt) {
-			o.aliases[a.askedAt] = announced
+// clusterNodes returns the server's reply to CLUSTER NODES. It retries on a new connection if the server has closed an
+// idle one.
+func (m *member) clusterNodes(ctx context.Context) (string, error) {
+	for {
+		linksBefore := m.links.Load()
+		l, isNew, err := m.connect(ctx)
+		if err != nil {
+			return "", err
+		}
+
+		// In test mode miniredis may play the Cluster, and is not asked (double.go).
+		if m.isDouble(ctx, l) {
+			return doubleNodes(m.addr), nil
+		}
+
+		// A link that was opened during this call may have asked already. An earlier reply could predate a failover.
+		request := l.nodesRequest.Load()
+		if request == nil || l.serial <= linksBefore {
+			request = l.askNodes()
+		}
+
+		// Only a link that was open before gets another try, so the loop ends at the first new one.
+		switch replies, err := l.awaitRequest(ctx, request, m.owners.timeout); {
+		case err == nil:
+			return replies[0].Value, explainClusterNodes(replies[0].Err)
+		case isNew && errors.Is(err, net.ErrClosed): // the connection check has failed before the request could be sent
+			return "", l.whyClosed()
+		case isNew || diag.IsTimeout(err) || ctx.Err() != nil:
+			return "", err
 		}
 	}
 }

@@ -2,12 +2,30 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file picks one master to stand for a vote, whose buckets may be on several. Locker.Check reads the settings of
 // that server, and waiters subscribe there.
+
+// PlacedVote is a Vote together with one Locker's Owners, through which it finds a master. Callers that wait for a lock
+// subscribe there, to be woken when it is released.
+type PlacedVote struct {
+	*Vote
+	Owners *Owners
+}
+
+// Listen subscribes to a channel on the master of the vote's first bucket. Other buckets may be on other masters, but a
+// Cluster forwards published messages to all its members.
+func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	addr, err := v.masterAddr(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.Cluster.Wire.Listen(ctx, addr, channel, timeout)
+}
 
 // MasterDialer returns a dialer for the master of the vote's first bucket. For a fake Cluster it returns v.
 func (v *PlacedVote) MasterDialer() (backend.Dialer, error) {

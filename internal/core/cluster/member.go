@@ -2,19 +2,16 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
+
+// This file keeps the link to one member: it dials, and replaces a link that is silent, refused or misled.
 
 // member is one server of the Cluster, used by up to 64 buckets. After a failover they all need the same information
 // from it, so they share one dial and one query.
@@ -113,6 +110,23 @@ func (m *member) shouldRedial(l *link) bool {
 	isMisled := m.isMisled(l) //mutant:MisledForGood false
 	isUseless := isMisled || l.refused.Load()
 	return isUseless && l.mayRedial()
+}
+
+// isMisled reports whether l leads to none of the masters that the last view has at the member's address. Such a link
+// works, so nothing else would replace it once a stale name is right again.
+func (m *member) isMisled(l *link) bool {
+	r := l.nodes.Load()
+	view := m.owners.lastView()
+	if r == nil || view == nil || m.owners.testMode {
+		return false
+	}
+
+	// Two masters have one address while one has taken it over, and the other has not returned yet.
+	expected := view.mastersAt(m.addr)
+	if len(expected) == 0 || slices.ContainsFunc(expected, r.isFrom) {
+		return false
+	}
+	return l.redirected.Load() || !m.owners.mayBeProxy(m.addr, r) // a proxy would serve every slot
 }
 
 func (m *member) attempts(try func(context.Context) (*link, error)) hedge.Attempts[*link] {
@@ -216,71 +230,4 @@ func (m *member) disconnect() {
 	if l := m.link.Load(); l != nil {
 		l.close()
 	}
-}
-
-// clusterNodes returns the server's reply to CLUSTER NODES. It retries on a new connection if the server has closed an
-// idle one.
-func (m *member) clusterNodes(ctx context.Context) (string, error) {
-	for {
-		linksBefore := m.links.Load()
-		l, isNew, err := m.connect(ctx)
-		if err != nil {
-			return "", err
-		}
-
-		// In test mode miniredis may play the Cluster, and is not asked (double.go).
-		if m.isDouble(ctx, l) {
-			return doubleNodes(m.addr), nil
-		}
-
-		// A link that was opened during this call may have asked already. An earlier reply could predate a failover.
-		request := l.nodesRequest.Load()
-		if request == nil || l.serial <= linksBefore {
-			request = l.askNodes()
-		}
-
-		// Only a link that was open before gets another try, so the loop ends at the first new one.
-		switch replies, err := l.awaitRequest(ctx, request, m.owners.timeout); {
-		case err == nil:
-			return replies[0].Value, explainClusterNodes(replies[0].Err)
-		case isNew && errors.Is(err, net.ErrClosed): // the connection check has failed before the request could be sent
-			return "", l.whyClosed()
-		case isNew || diag.IsTimeout(err) || ctx.Err() != nil:
-			return "", err
-		}
-	}
-}
-
-// explainClusterNodes adds to a NOPERM error why CLUSTER NODES is needed.
-func explainClusterNodes(err error) error {
-	if redis.HasErrorPrefix(err, "NOPERM") {
-		return fmt.Errorf("%w (CLUSTER NODES is needed, to find the masters)", err)
-	}
-	return err
-}
-
-// fetchView returns the owners according to this server alone, or nil if the query fails. It is for a replaced owner,
-// to learn whether that knows that it has lost its buckets. Callers that wait share the next query.
-func (m *member) fetchView() *mergedView {
-	before := m.viewQueries.Load()
-	m.viewSem <- struct{}{}
-	defer func() { <-m.viewSem }()
-
-	// The reply to a query that started before this call is not good enough: the server may have regained its buckets
-	// since, and been replaced again without knowing it (hazard H12).
-	isNewer := m.viewQueries.Load() > before
-	if isNewer { //mutant:EarlyWord isNewer || m.view != nil
-		return m.view
-	}
-
-	m.viewQueries.Add(1)
-	m.view = new(mergedView)
-	text, err := m.clusterNodes(hedge.Patient(m.owners.ctx))
-	if err == nil {
-		err = m.view.learn(m.addr, text)
-	}
-	if err != nil {
-		m.view = nil
-	}
-	return m.view
 }

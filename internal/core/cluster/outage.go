@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -240,4 +242,19 @@ func refusalOfAll(r *backend.Reply) error {
 		return nil
 	}
 	return diag.ClusterRefusal(r.Err)
+}
+
+// suspect returns the owner for which the bucket wants a new lookup. That is the one that it has dialed last, whose
+// connection has failed or is silent. But a bucket that goes on trying by itself is content with a fresh lookup of
+// another, so that not each bucket of a silent master asks the others.
+func (d *bucketDialer) suspect(queued node.Queued) BucketOwner {
+	view := d.owners.published.Load()
+	lastAsked := d.lastAsked.Load()
+	if queued == node.NoCalls && view != nil && lastAsked != nil {
+		isNewer := view.asked.Mono > lastAsked.Mono
+		if isNewer && clock.Quick(d.owners.clock).LongestSince(view.asked.Instant) < freshFailure {
+			return BucketOwner{}
+		}
+	}
+	return *cmp.Or(d.lastDialed.Load(), new(BucketOwner))
 }

@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,8 +11,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/trust"
 )
+
+// This file has the state of an Owners, and keeps track of its members and of the buckets' connections. confirm.go has its
+// main work.
 
 // Owners is one Locker's run-time state for a Cluster: the owner of each bucket, the buckets' voters, and one
 // connection to each master.
@@ -51,12 +51,6 @@ type Owners struct {
 	outages map[string]*outage   // by the address of the owner
 }
 
-// publishedView is the result of a lookup and its start time, which can be read without waiting for a lookup.
-type publishedView struct {
-	*mergedView
-	asked clock.Moment
-}
-
 // NewOwners returns the Owners of c for one Locker. timeout is the node timeout.
 func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 	o := &Owners{
@@ -66,30 +60,6 @@ func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.lookups = hedge.NewTurns(o.ctx, &o.wg)
 	return o
-}
-
-// Join creates the voter for one vote of the Cluster, and the voters of its buckets. The buckets get consecutive seal
-// indexes, starting at c.SealIndex.
-func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
-	c.Kind = trust.Bucket
-	c.ClusterVotes = vote.Cluster.Votes
-	o.testMode = c.Deployment.IsTestMode()
-	o.takesProxies = !c.Deployment.HasQuarantine()
-	o.patience = cmp.Or(o.patience, c.Patience)
-	o.lookupPace = hedge.Pace{Patience: o.patience}
-	c.Patience = o.patience
-
-	from, to := bucketsOf(vote.Index, c.ClusterVotes)
-	for k := from; k < to; k++ {
-		part := c
-		part.Name = bucketName(c.Name, k)
-		part.SealIndex = c.SealIndex + k - from
-		o.buckets[k] = node.NewVoter(part, &bucketDialer{owners: o, bucket: k, name: part.Name}, o.clock, w)
-	}
-
-	parts = o.buckets[from:to]
-	at := func(key string) int { return BucketFor(key, vote.Index, c.ClusterVotes) - from }
-	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
 }
 
 // Bucket returns the voter of bucket k, or nil if its vote is not in the node list.
@@ -122,140 +92,10 @@ func (o *Owners) Close() {
 	o.wg.Wait()
 }
 
-// freshView returns the result of a lookup that is new, or has just ended.
-func (o *Owners) freshView(ctx context.Context) (publishedView, error) {
-	calledAt := time.Now()
-	return hedge.InTurn(ctx, o.lookups, func(ctx context.Context) (publishedView, error) {
-		err := o.refresh(ctx, calledAt)
-		return publishedView{o.view, o.viewAsked}, err
-	})
-}
-
 // Owner returns the master of bucket k. It runs a lookup unless a recent one shows that master.
 func (o *Owners) Owner(k int) (BucketOwner, error) {
 	owner, _, err := o.findOwner(o.ctx, k, BucketOwner{})
 	return owner, err
-}
-
-// findOwner returns the master of bucket k, and the start time of the lookup that reported it. The published view is
-// used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
-// A bucket that redials passes the owner that it dialed last as suspect, since that one may have been replaced.
-func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
-	// The margin leaves the bucket time for its next confirmation before this one expires.
-	if s := o.published.Load(); s != nil && clock.Quick(o.clock).LongestSince(s.asked.Instant) < trust.ConfirmationTTL-node.ConfirmEvery {
-		owner = s.Owners[k]
-		if owner != suspect && owner.ID != "" {
-			return owner, s.asked, nil
-		}
-	}
-
-	view, err := o.freshView(ctx)
-	if err != nil {
-		return BucketOwner{}, asked, err
-	}
-	owner = view.Owners[k]
-	asked = view.asked
-	if owner.ID == "" {
-		err = fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
-	}
-	return owner, asked, err
-}
-
-// hasRecentView reports whether the last lookup succeeded and began less than age ago. It needs a turn of o.lookups.
-func (o *Owners) hasRecentView(age time.Duration) bool {
-	return o.view != nil && o.lookupErr == nil && clock.Quick(o.clock).LongestSince(o.viewAsked.Instant) < age
-}
-
-// confirm reports to the voter of bucket k whether its master is still the owner, after a new lookup if one is due.
-func (o *Owners) confirm(ctx context.Context, k int) error {
-	calledAt := time.Now()
-	_, err := hedge.InTurn(ctx, o.lookups, func(ctx context.Context) (none struct{}, err error) {
-		if o.hasRecentView(node.ConfirmEvery) {
-			o.confirmOrDrop(k) // the bucket may have connected on the basis of an older view
-			return none, nil
-		}
-		return none, o.refresh(ctx, calledAt)
-	})
-	return err
-}
-
-// canReuseLookup reports whether the last lookup serves a caller that arrived at calledAt: it has just ended, and either
-// failed, or began at most locate.LookupTTL before calledAt. It needs a turn of o.lookups.
-func (o *Owners) canReuseLookup(calledAt time.Time) bool {
-	if time.Since(o.lookupEnded) > locate.LookupTTL {
-		return false
-	}
-	if o.lookupErr != nil {
-		return locate.IsFailureCurrent(o.lookupErr, o.lookupEnded, calledAt)
-	}
-
-	// The monotonic clock misses a suspend, so hasRecentView checks the age again, by a clock that does not.
-	return calledAt.Sub(o.lookupBegan) <= locate.LookupTTL && o.hasRecentView(trust.ConfirmationTTL)
-}
-
-// refresh looks up the owners, and confirms or drops every connected bucket. It needs a turn of o.lookups.
-func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
-	// A slow lookup serves all callers that waited for it. Otherwise each bucket would run its own, one after the
-	// other.
-	if o.canReuseLookup(calledAt) {
-		return o.lookupErr
-	}
-
-	o.lookupBegan = time.Now()
-	addrs := o.lookupAddrs()
-	found, err := hedge.Do(ctx, hedge.Attempts[publishedView]{
-		Try:     func(ctx context.Context) (publishedView, error) { return o.lookUp(ctx, addrs) },
-		Timeout: o.timeout, Pace: &o.lookupPace, Group: &o.wg,
-	})
-
-	// Even a lookup without a majority may have shown which addresses lead to the same server.
-	if found.mergedView != nil {
-		o.learnAliases(found.mergedView)
-	}
-
-	o.lookupEnded = time.Now()
-	o.lookupErr = err
-	if err != nil {
-		o.published.Store(nil)
-		return err
-	}
-
-	last := o.view
-	o.mu.Lock()
-	o.view = found.mergedView
-	o.viewAsked = found.asked
-	o.mu.Unlock()
-	o.home.Confirm(found.members())
-	o.published.Store(&found)
-	o.routes.keepOnly(found.mergedView)
-
-	for k := range Buckets {
-		o.confirmOrDrop(k)
-	}
-
-	if last != nil && last.Owners != found.Owners {
-		o.handleNewOwners()
-	}
-
-	o.closeUnused(o.lookupAddrs())
-	return nil
-}
-
-// confirmOrDrop confirms the master of bucket k if the bucket is connected, or drops its connection if the view shows
-// another owner. All buckets of a replaced master thus start their quarantines together, and early. It needs a turn of
-// o.lookups.
-func (o *Owners) confirmOrDrop(k int) {
-	o.mu.Lock()
-	c := o.conns[k]
-	o.mu.Unlock()
-
-	switch owner := o.view.Owners[k]; {
-	case c == nil:
-	case owner.ID == c.owner.ID && owner.Addr == c.owner.Addr:
-		o.buckets[k].ConfirmEpoch(owner.Epoch, o.viewAsked)
-	default:
-		o.buckets[k].Drop()
-	}
 }
 
 // Masters returns the IDs of the masters that own buckets, according to the last successful lookup. They identify the
@@ -363,6 +203,35 @@ func (o *Owners) dropBuckets(l *link) {
 			o.buckets[k].HandleHangUp()
 		default:
 			o.buckets[k].Drop()
+		}
+	}
+}
+
+// masterAddrs returns the addresses of the masters in the last successful lookup.
+func (o *Owners) masterAddrs() []string {
+	if view := o.lastView(); view != nil {
+		return view.masterAddrs()
+	}
+	return nil
+}
+
+// lookupAddrs returns the addresses that every lookup queries: the known masters and the configured members. It omits a
+// configured address that is an alias of a known master, so that each server has only one connection.
+func (o *Owners) lookupAddrs() []string {
+	addrs := o.masterAddrs()
+	for _, given := range o.Cluster.Addrs {
+		if !slices.Contains(addrs, o.aliases[given]) {
+			addrs = append(addrs, given)
+		}
+	}
+	return addrs
+}
+
+// learnAliases remembers the addresses that the configured members have in view, where they differ.
+func (o *Owners) learnAliases(view *mergedView) {
+	for _, a := range view.answered {
+		if announced := view.listings[a.id].addr; announced != a.askedAt && slices.Contains(o.Cluster.Addrs, a.askedAt) {
+			o.aliases[a.askedAt] = announced
 		}
 	}
 }

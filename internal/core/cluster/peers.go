@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file collects the evidence with which a bucket's voter may shorten the quarantine after a failover: that no
+// This file collects the evidence with which package trust may shorten a bucket's quarantine after a failover: that no
 // earlier master still grants locks. The epochs do not show whether there was more than one failover, so every server
 // that may have owned the bucket in between must be queried directly.
 

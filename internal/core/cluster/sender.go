@@ -128,22 +128,5 @@ func (o *Owners) mayBeProxy(addr string, r *nodesReply) bool {
 	return shown.members().Overlaps(ours.members()) || slices.Equal(shown.masterAddrs(), ours.masterAddrs())
 }
 
-// isMisled reports whether l leads to none of the masters that the last view has at the member's address. Such a link
-// works, so nothing else would replace it once a stale name is right again.
-func (m *member) isMisled(l *link) bool {
-	r := l.nodes.Load()
-	view := m.owners.lastView()
-	if r == nil || view == nil || m.owners.testMode {
-		return false
-	}
-
-	// Two masters have one address while one has taken it over, and the other has not returned yet.
-	expected := view.mastersAt(m.addr)
-	if len(expected) == 0 || slices.ContainsFunc(expected, r.isFrom) {
-		return false
-	}
-	return l.redirected.Load() || !m.owners.mayBeProxy(m.addr, r) // a proxy would serve every slot
-}
-
 // nodesCalls returns a batch of CLUSTER NODES.
 func nodesCalls() []backend.Call { return []backend.Call{{Op: backend.Members}} }

@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/locate"
 )
+
+// This file finds the owner of each bucket in the replies of a lookup, and counts whether a majority of the masters has replied.
 
 // mergedView merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
 // wins, as it does among the members themselves. A mergedView does no I/O and reads no clock.
@@ -97,12 +98,6 @@ func (v *mergedView) members() locate.Members {
 	return members
 }
 
-func (v *mergedView) addAddr(addr string) {
-	if !slices.Contains(v.addrs, addr) && len(v.addrs) < MaxAddrs {
-		v.addrs = append(v.addrs, addr)
-	}
-}
-
 // addClaim makes o the owner of the buckets in its slot ranges, except those whose owner has the same or a higher
 // epoch. A master whose slots contain no bucket is added to v.bucketless.
 func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
@@ -155,6 +150,17 @@ func (v *mergedView) mastersWithSlots() (all []BucketOwner) {
 	return all
 }
 
+// answer is a member's own line in its reply.
+type answer struct {
+	id      string
+	askedAt string
+	shows   string // the address on that line
+}
+
+func (v *mergedView) hasAnswered(id string) bool {
+	return slices.ContainsFunc(v.answered, func(a answer) bool { return a.id == id })
+}
+
 // countMasters returns how many masters have slots, and how many of them have replied.
 func (v *mergedView) countMasters() (all, answered int) {
 	for _, o := range v.mastersWithSlots() {
@@ -184,61 +190,9 @@ func (v *mergedView) countUnaddressed() int {
 	return len(masters)
 }
 
-// mastersAt returns the IDs of the masters that have slots and the given address.
-func (v *mergedView) mastersAt(addr string) (ids []string) {
-	for _, o := range v.mastersWithSlots() {
-		if o.Addr == addr {
-			ids = append(ids, o.ID)
-		}
-	}
-	return ids
-}
-
-// masterAddrs returns the addresses of the masters that have slots.
-func (v *mergedView) masterAddrs() (addrs []string) {
-	for _, o := range v.mastersWithSlots() {
-		addrs = append(addrs, o.Addr)
-	}
-	return addrs
-}
-
 // hasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so
 // at least one of these masters knows of it.
 func (v *mergedView) hasMajority() bool {
 	all, answered := v.countMasters()
 	return all > 0 && 2*answered > all //mutant:FirstView len(v.answered) > 0
-}
-
-// nodeAddr parses ip:port@cport[,hostname] into host:port. If the member does not know its own IP address, the host
-// comes from asked, the address at which it was queried.
-func nodeAddr(field, asked string, hostnames bool) (string, bool) {
-	field, rest, _ := strings.Cut(field, ",")
-	hostname, _, _ := strings.Cut(rest, ",")
-	field, _, _ = strings.Cut(field, "@")
-	i := strings.LastIndexByte(field, ':')
-	if i < 0 {
-		return "", false
-	}
-	host, port := field[:i], field[i+1:]
-
-	// A member with only TLS shows port 0. Like go-redis, use the port of the member that was asked.
-	if host != "" && port == "0" {
-		_, port, _ = net.SplitHostPort(asked)
-	}
-	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return "", false
-	}
-
-	// A word with "=" is an auxiliary field, such as shard-id, and no host name.
-	if hostnames && hostname != "" && !strings.Contains(hostname, "=") {
-		host = hostname
-	}
-	if host == "" {
-		var err error
-		host, _, err = net.SplitHostPort(asked)
-		if err != nil {
-			return "", false
-		}
-	}
-	return net.JoinHostPort(host, port), true
 }

@@ -60,3 +60,10 @@ func (v *Vote) BucketNames() (names []string) {
 	}
 	return names
 }
+
+// NeedsHostnames reports whether TLS certificates are verified against each member's own host name. Lookups then prefer
+// the announced host names to IP addresses.
+func (c *Cluster) NeedsHostnames() bool {
+	w, ok := c.Wire.(*Redis)
+	return ok && w.Options.TLSConfig != nil && w.Options.TLSConfig.ServerName == ""
+}
