@@ -1,20 +1,18 @@
 package locate
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file keeps a client with its Cluster or Sentinel group. Any address
-// may pass to a stranger, a server of another deployment. A client that followed a stranger would seal that deployment
-// and lock there, while the other clients stay (hazard H44). test/model/stranger.pml models these rules.
+// This file keeps a client with its Cluster or Sentinel group. Any address may pass to a stranger. A client that followed a
+// stranger would seal that deployment and lock there, while the other clients stay (hazard H44).
+// test/model/stranger.pml models these rules.
 
 // StrangerAdvice is the advice for a lookup that has no majority, and has met a stranger.
 const StrangerAdvice = "start the servers that are down, or correct the address. If that deployment has replaced this client's, " +
@@ -165,61 +163,6 @@ func (s *Search) patience(m Miss) time.Duration {
 		return LeaveAfter
 	}
 	return LeaveInDoubtAfter // one stale name is enough to explain the stranger
-}
-
-// Prober says how to find out where the configured addresses of a deployment lead.
-type Prober struct {
-	Configured []string
-	Ask        func(ctx context.Context, addr string) (Members, error) // over a connection that is new, or nearly so
-	LookUp     func(ctx context.Context)                               // runs a lookup, which may change the Home
-	Disconnect func(addrs []string)                                    // closes the lookups' connections to addrs; nil if Ask has replaced them
-}
-
-// Probe returns the configured addresses that lead to another deployment, on which new clients may lock. It skips those
-// that fail or are late. If they lead back to the deployment that the client has left, the client returns there.
-func (h *Home) Probe(ctx context.Context, p Prober) (strangers []string) {
-	s := h.NewSearch(p.Configured)
-	if s.IsFirst() {
-		return nil
-	}
-
-	shown := p.askAll(ctx)
-	s.shown = shown
-	if len(s.strangers()) == 0 {
-		return nil
-	}
-
-	// Over its open connections, a client that returns would only find the strangers again.
-	hasReturned := s.returnIfLedBack()
-	if hasReturned && p.Disconnect != nil {
-		p.Disconnect(p.Configured)
-	}
-
-	// The client may be about to follow, as when its deployment has just been created anew. That needs no warning.
-	p.LookUp(ctx)
-
-	s = h.NewSearch(p.Configured)
-	s.shown = shown
-	return s.strangers()
-}
-
-// askAll returns the members that are shown at each configured address that answers in time.
-func (p Prober) askAll(ctx context.Context) map[string]Members {
-	// The deferred calls first cancel the late queries and then wait for them.
-	var queries sync.WaitGroup
-	defer queries.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-
-	shown := make(map[string]Members)
-	poll := hedge.NewPoll(ctx, &queries, len(p.Configured), p.Ask)
-	poll.Ask(p.Configured)
-	for poll.IsOnTime() && ctx.Err() == nil {
-		if a, ok := poll.Next(nil); ok && a.Err == nil {
-			shown[a.Addr] = a.Value
-		}
-	}
-	return shown
 }
 
 // returnIfLedBack undoes LeaveIfReplaced. A client that a stale name has misled during an outage would otherwise stay

@@ -9,9 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file queries the servers of a group for an inquiry. Package trust
-// evaluates the replies. The clocks matter because keys are replicated with absolute expiry times, and so expire early
-// on a new master whose clock is ahead.
+// This file queries the servers of a group for an inquiry. Package trust evaluates the replies. The clocks matter because
+// keys are replicated with absolute expiry times, and so expire early on a new master whose clock is ahead.
 
 // IdentifyCalls returns the batch that an inquiry sends to each server.
 func IdentifyCalls() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
