@@ -80,14 +80,6 @@ type Node struct {
 	Err         error        // why the node's answer does not count
 }
 
-// Names returns the names of the locks that the token is for.
-func (s *State) Names() []string {
-	if s.Several != nil {
-		return slices.Clone(s.Several.Names)
-	}
-	return []string{s.Name}
-}
-
 // IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity
 // (promise P6).
 func (s *State) IsAlive(now clock.Instant) bool {
