@@ -7,8 +7,8 @@
 //   - write.go and locks.go turn calls into commands, and read.go the answers into replies. A call uses a plain command if
 //     one suffices, and otherwise one of package scripts.
 //   - bundle.go sends many releases, or many acquires with a label, as one script.
-//   - hello.go implements the connection check, subscribe.go receives wake-ups, and hints.go explains connection
-//     errors.
+//   - hello.go implements the connection check, and check.go reads the closing check. subscribe.go receives wake-ups,
+//     and hints.go explains connection errors.
 //
 // A [Conn] runs each batch once and in order, and several batches may be in flight. After a failure it reports which
 // replies are missing, and is unusable. Calls that were sent may still be executed, and only the caller, package node,

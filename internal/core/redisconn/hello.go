@@ -333,35 +333,6 @@ func scriptsNeeded(err error) error {
 	return err
 }
 
-// readSealed reads the seal and the quarantine from the answer of seal.lua or look.lua.
-func readSealed(v []value, r *backend.Reply) {
-	// After the first value come the seal, the quarantine's ms, the term, the origin and, from seal.lua, the change
-	// record.
-	r.Seal = v[1].word()
-	addQuarantine(r, v[2].num)
-	r.Term = v[3].word()
-	r.Origin = v[4].word()
-	if len(v) > 5 {
-		r.Change = v[5].word()
-	}
-}
-
-// addQuarantine adds to r that the quarantine key, or the ledger's copy of it, has millis left by the server's clock.
-func addQuarantine(r *backend.Reply, millis int64) {
-	if millis <= 0 {
-		return
-	}
-
-	left := clock.Of(millis, time.Millisecond)
-	// The server's clock was set back, which has prolonged the key beyond what the quarantine needs.
-	if bound := r.QuarantineBound; bound > 0 && left > bound {
-		r.QuarantineExcess = left - bound
-		left = bound
-	}
-	r.Quarantined = true
-	r.QuarantineTTL = max(r.QuarantineTTL, left)
-}
-
 // readServer fills f from INFO server. Valkey reports its mode as server_mode unless extended-redis-compat is on, and
 // reports its own version in addition to a Redis version.
 func readServer(info infoText, f *backend.Facts) {
