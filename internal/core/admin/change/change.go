@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -30,52 +28,6 @@ import (
 // write seals too, which does not stop a run (resealing.go).
 // test/model/change.pml is the model of this protocol.
 
-// The names of the commands, as they appear in errors.
-const (
-	opReseal = "reseal"
-	opMove   = "reconfigure"
-	opUndo   = "undo reconfigure"
-	opRetire = "retire"
-)
-
-// Reseal seals the nodes again with the Set's settings, as is needed to add nodes, or to change the max TTL or the
-// mode.
-func Reseal(ctx context.Context, s *nodeset.Set) (Outcome, error) {
-	return runChange(ctx, s, opReseal, nil, nil)
-}
-
-// JudgeReseal returns the error with which Reseal would be refused now, or nil. It writes nothing.
-// Sharded.Reseal asks all its groups first, so that the refusal of one leaves the others unchanged.
-func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
-	c := newChange(s, opReseal, nil, nil)
-	defer c.end()
-
-	if err := c.read(ctx); err != nil {
-		return err
-	}
-	if _, err := c.judge(); err != nil {
-		return err
-	}
-	return carry.Check(ctx, c.move(s))
-}
-
-// Reconfigure moves a deployment from the list from to the Set's list. gone are the nodes that are permanently shut
-// down, and need not answer.
-func Reconfigure(ctx context.Context, s *nodeset.Set, from, gone []nodeset.Site) (Outcome, error) {
-	return runChange(ctx, s, opMove, from, gone)
-}
-
-// UndoReconfigure rolls back a move from the Set's list to the list to, which must not have been opened yet.
-func UndoReconfigure(ctx context.Context, s *nodeset.Set, to, gone []nodeset.Site) (Outcome, error) {
-	return runChange(ctx, s, opUndo, to, gone)
-}
-
-// Retire removes all nodes of the Set from whichever list they belong to. It is for servers that leave a deployment but
-// stay up.
-func Retire(ctx context.Context, s *nodeset.Set) (Outcome, error) {
-	return runChange(ctx, s, opRetire, nil, nil)
-}
-
 // change is the state of one run of a command.
 type change struct {
 	op, runID    string
@@ -92,41 +44,6 @@ type change struct {
 	status     string        // the state of the deployment if the run fails now, for the error
 	inProgress bool          // a node is closed, or may have applied a write of this run
 	outcome    Outcome
-}
-
-// Texts for change.status, which tell the operator what state a failed run has left.
-const (
-	statusClosed      = "nodes may be closed, and clients are refused until the command has been repeated"
-	statusOpened      = "the old list is closed and the new one is not ready, so repeat the command before you give clients the new list"
-	replaceDeadAdvice = "; if a node of the new list is permanently dead, shut it down and list an empty server in its place"
-)
-
-// runChange runs a command. If the command fails midway, the error describes the state that it has left.
-func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nodeset.Site) (Outcome, error) {
-	c := newChange(s, op, other, gone)
-	defer c.end()
-
-	// Closing the Set does not close the connections to the other list, so it has to cancel the run.
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.Following(), cancel)()
-
-	err := c.advance(ctx)
-	_, ended := errtype.As[*diag.Ended](err)
-	if ended && s.Following().Err() != nil {
-		err = diag.ErrClosed
-	}
-
-	// The operator must learn whether clients are refused until the command is repeated.
-	refused := errors.Is(err, errSealedMeanwhile) || errors.Is(err, errSealLost)
-	stopped := ended || refused
-	switch {
-	case err != nil && c.inProgress && c.status != "":
-		err = fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
-	case stopped && !c.inProgress:
-		err = fmt.Errorf("redlock: %s has written nothing: %w", op, err)
-	}
-	return c.outcome, err
 }
 
 // advance reads the nodes, and makes the passes that remain to complete the change.
@@ -221,20 +138,6 @@ func (c *change) move(from *nodeset.Set) carry.Move {
 		m.MaxTTL = maxTTLOf(c.quarantine)
 	}
 	return m
-}
-
-// rollbackAdvice returns advice on how to roll the change back, or "" if that is not possible.
-func (c *change) rollbackAdvice() string {
-	switch {
-	case c.op == opUndo, c.op == opMove && c.count((*participant).isOpened) > 0:
-		return ""
-	case c.op == opReseal:
-		return "; to go back, run it with the old nodes and settings"
-	case c.was.Mode == "":
-		return "; to go back, " + diag.ForReader("call UndoReconfigure on a Locker with the old list and its version", "add --undo and give the old list's --list-version")
-	}
-	return "; to go back, " + fmt.Sprintf(diag.ForReader("call UndoReconfigure on a Locker with the old list, list version %d and max TTL %v",
-		"add --undo and give --list-version %d --max-ttl %v"), c.was.List, c.was.MaxTTL)
 }
 
 // step is what a pass writes to one participant.
@@ -440,13 +343,3 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 
 // target returns the list that is in force after the command.
 func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Nodes: c.set.Where} }
-
-// Outcome holds details of an Init or a change, for its caller to print. Its warnings also apply after an error.
-type Outcome struct {
-	Idle     bool // there was nothing to do
-	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
-	Waiting  bool // Init has left a node that does not vote until a quarantine is over
-
-	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
-	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode, or undo a change
-}

@@ -77,16 +77,6 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 	}
 }
 
-// needsWait reports whether a sealed site is in quarantine, or has a stale seal and so is due for one.
-func needsWait(s *nodeset.Set, hellos []node.Answer) bool {
-	for i, a := range hellos {
-		if kind, _ := s.SealSites[i].Spec().Kind(a.Reply.Seal, a.Reply.Replid); kind == seal.Stale || a.Reply.Quarantined {
-			return s.Deployment.HasQuarantine()
-		}
-	}
-	return false
-}
-
 // initInTestMode writes nothing, and fails if acquiring a lock would.
 func initInTestMode(ctx context.Context, s *nodeset.Set) error {
 	if _, err := survey(ctx, s, "init", nil); err != nil {
@@ -147,30 +137,6 @@ func initNew(ctx context.Context, s *nodeset.Set, unsealed []int, hellos []node.
 		outcome.Waiting = !force && slices.ContainsFunc(hellos, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
 	}
 	return err
-}
-
-// YoungAdvice is the advice for the nodes in [Outcome.Young].
-const YoungAdvice = "ignore this for a new server; after a restart never run init, but let the quarantine pass"
-
-// youngNodes returns the nodes whose servers started less than a quarantine ago. If that was a restart, a lock that they
-// have forgotten may still be held. It leaves out those whose quarantine initNew does not skip.
-func youngNodes(s *nodeset.Set, hellos []node.Answer, force bool) (names []string) {
-	if !s.Deployment.HasQuarantine() {
-		return nil // there is no quarantine to skip
-	}
-
-	for i, site := range s.SealSites {
-		if mem, ok := site.Dialer().(interface{ HasRestarted() bool }); ok && !mem.HasRestarted() {
-			continue // unlike a server, an in-memory node knows that it is new
-		}
-		if !force && mayHaveEvictedSeal(s, hellos[i].Reply) {
-			continue
-		}
-		if f := hellos[i].Reply.Facts; f != nil && clock.Of(f.UptimeSecond, time.Second) < site.Quarantine() {
-			names = append(names, s.Names[site.Config().Index])
-		}
-	}
-	return slices.Compact(names) // a Cluster's vote has many sites
 }
 
 // initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names

@@ -3,7 +3,6 @@ package change
 import (
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -16,17 +15,6 @@ import (
 // c.was is the old list's seal, whose Mode is "" if no node shows it. c.count, and so every majority, leaves out the
 // excluded participants, such as gone nodes. isOpened compares only the seal's settings, so it is also true for a node
 // that a client has sealed, and from the start in a Reseal that changes no setting.
-
-// oldListName and newListName return the names of the two lists of a move, as a Go program or the command line spells them.
-func oldListName() string { return diag.ForReader("the argument from", "--from") }
-func newListName() string { return diag.ForReader("the Locker's nodes", "--to") }
-
-// startOverAdvice returns the advice for a list that has permanently lost a majority of its nodes.
-func (c *change) startOverAdvice() string {
-	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (%s), and seal empty servers "+
-		"with a quarantine (%s, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then. %s",
-		diag.ForReader("Locker.Retire", "redlock init --retire URL, with the address of each"), seal.ResealName(), c.set.Deployment.SealKey, seal.ResealCaution)
-}
 
 // judge sets c.was, c.from and c.open, and returns an error if the change is not safe. opened reports that only the
 // last pass remains.
@@ -163,25 +151,6 @@ func (c *change) isUnused() bool {
 	return len(c.open) == 1 && c.count(mayHaveCommitted) == 0
 }
 
-// refuse returns a configuration error about p.
-func (p *participant) refuse(format string, args ...any) error {
-	return diag.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
-}
-
-// versionError returns a configuration error about the command's list version.
-func (c *change) versionError(format string, args ...any) error {
-	return diag.Wrong("list version", strconv.Itoa(c.set.List), fmt.Sprintf(format, args...))
-}
-
-// movedTo describes the target of the move that wrote p's seal, for error messages. Without a record only the list
-// version is known.
-func (p *participant) movedTo() string {
-	if p.record == nil {
-		return fmt.Sprintf("list version %d", p.seal.List)
-	}
-	return fmt.Sprintf("%.300q, list version %d", p.record.To, p.seal.List)
-}
-
 // judgeVersion refuses a command that a later change has superseded, and any seal of an unknown format or mode.
 func (c *change) judgeVersion(p *participant) error {
 	knownMode := p.seal.IsInForce() || p.isClosed() || p.isRetired()
@@ -207,10 +176,6 @@ func (c *change) judgeVersion(p *participant) error {
 		p.seal.List, c.set.List, diag.ForReader("WithListVersion", "--list-version"))
 }
 
-func (c *change) versionNotAboveError(old int) error {
-	return c.versionError("must be above the old list's, which is %d; if this command is repeated from an earlier change, there is nothing to do; otherwise use %d, and give it to the clients of the new list", old, old+1)
-}
-
 // judgeDone refuses to give the seal of a finished change to a different set of nodes. Both lists would have the same
 // seal, but their majorities need not intersect.
 func (c *change) judgeDone(p *participant) error {
@@ -233,16 +198,6 @@ func (c *change) judgeDone(p *participant) error {
 		return nil
 	}
 	return p.refuse("belongs to a finished change to other nodes: %s. %s", p.movedTo(), c.replaceOrMoveAdvice(c.isMajority(p.record.To, (*participant).isOpened)))
-}
-
-// replaceOrMoveAdvice returns the advice for a command whose list version is already in force. sharesMajority says that
-// a majority of the command's list has that seal.
-func (c *change) replaceOrMoveAdvice(sharesMajority bool) string {
-	move := fmt.Sprintf("move from the list in force with list version %d (%s)", c.set.List+1, seal.MoveName())
-	if !sharesMajority {
-		return "Do not give this command's list to any client, since both lists would grant locks. To switch to it, " + move
-	}
-	return "If an empty server replaces one that is permanently shut down, no command is needed: give clients the list, and they seal it. Otherwise " + move
 }
 
 // isIn reports whether l contains p's node, under any of its names.
@@ -271,15 +226,6 @@ func (c *change) judgeReseal(p *participant) error {
 			fmt.Sprintf(diag.ForReader("Reconfigure on a Locker with the fewer nodes and WithListVersion(%d)", "redlock --list-version %d reconfigure --from ALL --to FEWER"), c.set.List+1))
 	}
 	return nil
-}
-
-// unretireAdvice returns the advice for nodes that were retired by mistake, or "" if no participant may have been. No
-// command reverses that, because the nodes cannot know whether other servers have replaced them.
-func (c *change) unretireAdvice() string {
-	if c.count(func(p *participant) bool { return p.isRetired() && !p.hasPhase(seal.Done) }) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(". If a node was retired by mistake, and no server has taken its place, delete the key %q there: clients then seal it, with a quarantine", c.set.Deployment.SealKey)
 }
 
 // votesOf returns the sorted names of the participants' votes, without duplicates.
@@ -386,10 +332,6 @@ func (c *change) judgeUndo(p *participant) error {
 	return nil
 }
 
-func (p *participant) unfinishedResealError() error {
-	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings. %s", p.seal.Describe(p.sealText), seal.ResealCaution)
-}
-
 // judgeLists collects in c.open the lists that may still grant locks or be opened, according to the seals and records.
 // It returns an error unless this run can close a majority of each.
 func (c *change) judgeLists() error {
@@ -430,22 +372,6 @@ func (c *change) judgeLists() error {
 		}
 	}
 	return nil
-}
-
-// oldSnapshotAdvice returns the advice for when another node's seal has a different max TTL or mode than p's, or else
-// "". No client seals empty nodes in that state. A Reseal must not seal them either: it cannot tell which seal is the
-// old one, or whether the empty nodes belong to its list.
-func (c *change) oldSnapshotAdvice(p *participant) string {
-	i := slices.IndexFunc(c.participants, func(q *participant) bool {
-		differs := q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode
-		return q.seal.IsInForce() && differs
-	})
-	if i < 0 {
-		return ""
-	}
-
-	other := c.participants[i]
-	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Unlike(other.seal.Spec), other.name(), other.seal.Unlike(p.seal.Spec))
 }
 
 // oldList returns the old list as the command gives it. For a Reseal it is correct only if the number of nodes is
@@ -580,16 +506,4 @@ func (c *change) judgeProgress() (opened bool, err error) {
 	}
 
 	return c.op != opReseal, nil // a Reseal always starts a new quarantine
-}
-
-// nothingToMoveError returns the error for a move whose old list is not in force. It suggests no command that opens a
-// list, since another list may be in force elsewhere.
-func (c *change) nothingToMoveError() error {
-	for _, p := range c.participants {
-		if p.inOther && p.isRetired() && p.hasPhase(seal.Done) {
-			return p.refuse("was retired by a change to %s, so there is nothing to move here; give the list in force as %s", p.movedTo(), oldListName())
-		}
-	}
-	return diag.Wrong("old list", "", fmt.Sprintf("has no node with a seal in force for the prefix %q, so there is nothing to move; "+
-		"give the list in force as %s, with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, oldListName(), c.unretireAdvice()))
 }

@@ -9,12 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
-	"github.com/redlock-go/redlock/internal/core/sentinel"
-	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file reads the nodes of both lists at the start of a change (change.go). It keeps what each site has shown in a
@@ -119,60 +116,6 @@ func (p *participant) votes() []string {
 	return names
 }
 
-// newChange prepares a run, without I/O. The pipelines write no seals until the caller calls end.
-func newChange(s *nodeset.Set, op string, other, gone []nodeset.Site) *change {
-	c := &change{op: op, runID: token.NewID(), set: s, other: other, gone: make(map[string]bool)}
-	for _, n := range gone {
-		c.gone[n.Where] = true
-	}
-
-	s.Deployment.BeginManualSeal()
-
-	// A node of both lists takes part once, through s.
-	c.otherOnly = c.newSetOf(func(n nodeset.Site) bool { return !slices.Contains(s.Where, n.Where) })
-	for _, set := range c.sets() {
-		for i, v := range set.SealSites {
-			where := set.Where[v.Config().Index]
-			c.participants = append(c.participants, &participant{
-				set: set, index: i, addr: where, names: []string{where},
-				stays: set == s, inOther: slices.Contains(c.otherList().Nodes, where), excluded: c.gone[where],
-			})
-		}
-	}
-	return c
-}
-
-// newSetOf returns a Set of the nodes in c.other that match and are not gone, or nil if there are none. The Set is
-// never used for locking, so its pipelines write no seals.
-func (c *change) newSetOf(match func(nodeset.Site) bool) *nodeset.Set {
-	sites := slices.DeleteFunc(slices.Clone(c.other), func(n nodeset.Site) bool { return c.gone[n.Where] || !match(n) })
-	if len(sites) == 0 {
-		return nil
-	}
-
-	// The Set may lack nodes, but its quorum and its size are those of the whole list.
-	settings := c.set.Settings
-	settings.Majority = len(c.other)/2 + 1
-	settings.ListSize = len(c.other)
-	return nodeset.New(sites, settings, func(*node.Voter, node.Event) {})
-}
-
-// end closes the connections that the run has opened, and lets the pipelines write seals again.
-func (c *change) end() {
-	if c.otherOnly != nil {
-		c.otherOnly.Close()
-	}
-	c.set.Deployment.EndManualSeal()
-	c.set.NotifyAll()
-}
-
-func (c *change) sets() []*nodeset.Set {
-	if c.otherOnly == nil {
-		return []*nodeset.Set{c.set}
-	}
-	return []*nodeset.Set{c.set, c.otherOnly}
-}
-
 func (c *change) otherList() seal.List {
 	l := seal.List{N: len(c.other)}
 	for _, n := range c.other {
@@ -240,67 +183,4 @@ func (c *change) read(ctx context.Context) error {
 	return nil
 }
 
-// checkArguments refuses arguments that are wrong whatever the state of the nodes. It does not require a majority of an
-// undo's new list, which may not be needed.
-func (c *change) checkArguments() error {
-	if slices.ContainsFunc(slices.Concat(c.set.Where, c.otherList().Nodes), sentinel.IsClientName) {
-		return diag.Wrong(c.op, "", "records the addresses of the nodes, and a failover client shows none; "+sentinel.ClientAdvice)
-	}
-	if c.op == opMove && len(c.other) == 0 {
-		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
-	}
-
-	for _, n := range c.other {
-		if i := slices.Index(c.set.Where, n.Where); i >= 0 && c.set.Voters[i].Config().DB != n.Dialer.DB() {
-			return diag.Wrong("node "+c.set.Names[i], "", "is in both lists with different databases, and a change cannot close one and open the other; keep its database")
-		}
-	}
-
-	if old := c.oldList(); c.op != opRetire && !c.isMajority(old, anyParticipant) {
-		return c.tooManyGoneError(old)
-	}
-	if i := slices.IndexFunc(c.participants, func(p *participant) bool { return p.excluded }); i >= 0 && c.op == opMove {
-		return diag.Wrong("node "+c.participants[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place in "+newListName())
-	}
-	return nil
-}
-
 func anyParticipant(*participant) bool { return true }
-
-func (c *change) tooManyGoneError(l seal.List) error {
-	gone := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(where string) bool { return !c.gone[where] }))
-	return diag.Wrong("gone nodes", fmt.Sprintf("%d of %d", gone, l.N), "are too many: a majority of their list is needed; bring nodes back. "+c.startOverAdvice())
-}
-
-// explainUnanswered adds advice about a permanently dead node to err, the error of a survey of s.
-func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
-	asGone := "a node that leaves the list and is permanently shut down need not answer: name it with " + diag.ForReader("the argument gone", "--gone")
-	_, silent := errtype.As[*unansweredError](err)
-	switch {
-	case !silent || c.op == opRetire:
-		return err
-	case s == c.otherOnly || c.op == opUndo:
-		return fmt.Errorf("%w; %s", err, asGone)
-	}
-	return fmt.Errorf("%w%s", err, replaceDeadAdvice)
-}
-
-// duplicateServerError returns the error for a server that both lists contain under different addresses. Its one seal
-// would have two participants, one that stays and one that leaves. A Cluster is treated as a whole, since buckets may
-// move between the two surveys: any master that appears in both lists is a duplicate.
-func duplicateServerError(p, q *participant) error {
-	what := "node " + p.name()
-	other := q.name()
-
-	if p.voter().RunID() == "" {
-		return diag.Wrong(what, "", "cannot be told from "+other+", since INFO shows no run_id; make this change as a user who may run INFO")
-	}
-	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
-		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
-	}
-	if p.voter().Config().ClusterVotes == 0 || q.voter().Config().ClusterVotes == 0 {
-		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it the same way in both lists")
-	}
-	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it the same way in both lists: "+
-		"to change the votes of one Cluster, give all clients the new number and apply it with "+seal.ResealName()+", as a separate step. "+seal.ResealCaution)
-}

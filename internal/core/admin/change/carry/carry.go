@@ -2,16 +2,14 @@ package carry
 
 import (
 	"context"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
+
+// This file describes a move, and refuses one that would invalidate a ticket or make fencing tokens decrease. copy.go
+// carries the move out.
 
 // Move describes the two lists of a change.
 type Move struct {
@@ -42,30 +40,6 @@ func Check(ctx context.Context, m Move) error {
 		_, err := mv.planCounter(r)
 		return err
 	})
-}
-
-// Copy copies the fence counters, run records and crash markers of the old list to the new one. It waits for up to two
-// max TTLs until running jobs and holders with a crash marker have released their locks or expired, because their
-// records are not final before.
-//
-// Copy runs while both lists are closed, and repeats the tests of Check, since clients were active until then. It may be
-// repeated. It never lowers or deletes state on the new list, except for records that have ended or are left from
-// earlier use.
-func Copy(ctx context.Context, m Move) error {
-	mv, err := prepare(ctx, m)
-	if err != nil {
-		return err
-	}
-	if err := mv.findStaleCrashes(ctx); err != nil {
-		return err
-	}
-
-	for _, k := range []*kind{mv.counters, mv.jobs, mv.crashes} {
-		if err := mv.copyAll(ctx, k); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // move is a [Move] in progress, with the inventory of its old list.
@@ -101,71 +75,4 @@ func prepare(ctx context.Context, m Move) (*move, error) {
 		return nil, ticketsError(valid, m.From.Prefix, m.To.Clock.Now())
 	}
 	return mv, nil
-}
-
-// findStaleCrashes adds to the inventory the crash markers that new servers still have from earlier use. A Reset leaves
-// no trace, so only the marker's absence on the old list shows that such a pause has ended.
-func (mv *move) findStaleCrashes(ctx context.Context) error {
-	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) { //mutant:StalePause true
-		return nil // no server is new
-	}
-
-	var longer []string
-	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at site, key string) error {
-		// The seal of a longer prefix shows another deployment; see below.
-		if rest, ok := strings.CutPrefix(key, backend.SealPrefix+mv.To.Prefix); ok && rest != "" {
-			longer = append(longer, rest)
-		}
-
-		// If the new list may have granted locks, its markers may be current.
-		if name, ok := strings.CutPrefix(key, backend.CrashPrefix+mv.To.Prefix); ok && mv.Unused {
-			s := mv.crashes.locationsOf(name)
-			s.stale = append(s.stale, at)
-		}
-		return nil
-	}})
-
-	// Another deployment on the new servers may have a prefix that begins with ours. Its markers look like ours, but
-	// the old list does not show their current state. So they are neither deleted nor copied: a copy could bring back a
-	// pause that has ended.
-	maps.DeleteFunc(mv.crashes.names, func(name string, _ *locations) bool {
-		return slices.ContainsFunc(longer, func(rest string) bool { return strings.HasPrefix(name, rest) })
-	})
-	return err
-}
-
-// Counts holds, for each kind of state that outlives a lease, the number of locks that have it.
-type Counts struct {
-	Jobs     int // locks with a run record
-	Pauses   int // locks with a crash pause, or a crash marker that will start one
-	Tickets  int // locks with a valid ticket
-	Counters int // locks with a fence counter
-}
-
-// Count returns the Counts for the locks whose names match. It writes nothing, and every node must answer. It is no
-// part of a change: a Sharded uses it to warn of the state that locks leave behind when they move to another group.
-func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) (Counts, error) {
-	hellos, err := askHello(ctx, set)
-	if err != nil {
-		return Counts{}, err
-	}
-
-	mv := &move{Move: Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
-	if err := mv.walk(ctx, true, match); err != nil { // true: also collect the tickets
-		return Counts{}, err
-	}
-	valid, err := mv.validTickets(ctx, set.Majority)
-	if err != nil {
-		return Counts{}, err
-	}
-
-	counts := Counts{Jobs: len(mv.jobs.names), Tickets: len(valid), Counters: len(mv.counters.names)}
-	err = mv.read(ctx, mv.crashes, func(r *record) error {
-		// The marker of a holder that still holds its lock is no crash.
-		if w, isOpen := marker.MergeCrash(r.repliesOf(r.from)); w.Marker != "" && !isOpen {
-			counts.Pauses++
-		}
-		return nil
-	})
-	return counts, err
 }
