@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
@@ -186,4 +187,16 @@ func goDuration(d time.Duration) string {
 		return fmt.Sprintf("%d*time.Second", d/time.Second)
 	}
 	return fmt.Sprintf("%d*time.Millisecond", d/time.Millisecond)
+}
+
+// Keys describes the keys that a node's user must be allowed, for the advice on a refusal.
+func (s *Settings) Keys(inCluster bool) diag.Keys {
+	return diag.Keys{Prefix: strings.TrimPrefix(s.SealKey, backend.SealPrefix), Cluster: inCluster}
+}
+
+// CacheAdvice returns the steps that make a deployment fit for servers that evict keys.
+func (s *Settings) CacheAdvice() string {
+	inCacheMode := s.Spec(0)
+	inCacheMode.Mode = Cache
+	return "to lock on a server that is also a cache, give all clients " + CacheSetting(s.Reader) + ", and " + inCacheMode.ResealStep()
 }

@@ -1,7 +1,6 @@
 package seal
 
 import (
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -69,16 +68,4 @@ func (s *Settings) Call(op backend.Op, failsOver bool) backend.Call {
 		c.TermKey = s.TermKey
 	}
 	return c
-}
-
-// Keys describes the keys that a node's user must be allowed, for the advice on a refusal.
-func (s *Settings) Keys(inCluster bool) diag.Keys {
-	return diag.Keys{Prefix: strings.TrimPrefix(s.SealKey, backend.SealPrefix), Cluster: inCluster}
-}
-
-// CacheAdvice returns the steps that make a deployment fit for servers that evict keys.
-func (s *Settings) CacheAdvice() string {
-	inCacheMode := s.Spec(0)
-	inCacheMode.Mode = Cache
-	return "to lock on a server that is also a cache, give all clients " + CacheSetting(s.Reader) + ", and " + inCacheMode.ResealStep()
 }
