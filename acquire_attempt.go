@@ -2,14 +2,10 @@ package redlock
 
 import (
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/fencing"
-	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -36,12 +32,6 @@ type attemptPlan struct {
 	shared  bool          // the call is a reader
 	noWait  bool          // the call does not wait for a holder
 	hidden  bool          // the lease is hidden from the hooks until it is admitted
-}
-
-// endsSoon reports whether the deadline of ctx is less than wait away.
-func endsSoon(ctx context.Context, wait time.Duration) bool {
-	end, ok := ctx.Deadline()
-	return ok && time.Until(end) < wait
 }
 
 // awaitVerdict waits until the round is decided. After the node timeout it decides the round without the silent
@@ -90,96 +80,6 @@ func (a *attempt) decide(ctx context.Context, ctxErr error) error {
 		return a.roundError(errNoFence)
 	}
 	return a.roundError(errLate)
-}
-
-// proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
-func (a *attempt) proposeFence() {
-	s := &a.state
-	if s.Fence == nil {
-		return
-	}
-
-	// Each node raises its counter to at least its own clock, so the nodes would store different fencing tokens. A
-	// proposal just ahead of all clocks lets them store the same one, which saves the write-back. ClockAhead is 0 if a
-	// node's clock is unknown.
-	clocks := make([]int64, 0, inlineNodes)
-	for _, v := range a.l.nodes.Voters {
-		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
-			clocks = append(clocks, ahead)
-		}
-	}
-	s.Fence.Propose = fencing.Propose(clocks, s.RoundStart.Mono)
-}
-
-// commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
-// the token back and waits for that round. It returns ctx.Err() if ctx ends first.
-func (a *attempt) commitFence(ctx context.Context) error {
-	s := &a.state
-	if s.Fence == nil {
-		return nil
-	}
-
-	a.mu.Lock()
-	writeBack := false
-	if s.Round.Verdict == vote.Won {
-		isStored := s.SettleFence()
-		writeBack = !isStored && s.Fence.WriteBack.Verdict == vote.Undecided
-	}
-	a.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
-	a.mu.Unlock()
-	if !writeBack {
-		return nil
-	}
-
-	// Unless a quorum stores the fencing token, the next holder could get a lower one from another quorum.
-	now := clock.Quick(a.l.settings.clock)
-	calls := make([]node.Call, len(a.l.nodes.Voters))
-	for i, v := range a.l.nodes.Voters {
-		if s.Fence.WriteTo[i] {
-			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &s.Token, Sink: a}
-			v.Submit(&calls[i], now, false)
-		}
-	}
-	return a.await(ctx)
-}
-
-// roundError returns the error for an acquire round that produced no lease, or nil if the round is undecided. If a
-// quorum granted the lock, late is the reason why the round failed anyway. a.mu must be held.
-func (a *attempt) roundError(late error) error {
-	s := &a.state
-	metNoHolder := late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum
-	switch sealErr := a.l.nodes.Deployment.SealMismatch(); {
-	case s.Round.Verdict == vote.Undecided:
-		return nil
-	case sealErr != nil && metNoHolder:
-		// If the other nodes do not vote, a round can end before the node with the foreign seal has answered. Report
-		// the mismatch anyway, or the caller would wait forever.
-		return sealErr
-	case s.Round.Verdict == vote.BadConfig:
-		return &diag.ConfigOfNodes{
-			Conf:  a.configKind().Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "misconfigured, so no quorum can vote"),
-			Nodes: a.nodeErrors("acquire"),
-		}
-	}
-
-	e := &QuorumError{Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Nodes: a.nodeErrors("acquire"), late: late != nil}
-	e.Granted, e.Held, e.Failed, e.Pending = s.Round.Counts()
-	if late != nil {
-		e.Nodes = appendNode(e.Nodes, "all nodes", "acquire", late)
-	}
-	if s.Round.Verdict == vote.NoQuorum {
-		e.RetryAfter = e.quarantineLeft()
-	}
-	return e
-}
-
-// configKind returns the kinds of the nodes' configuration errors. The list of those errors hides them (see
-// hiddenConfigError), so the error of the round has to carry them. a.mu must be held.
-func (a *attempt) configKind() (kind diag.Kind) {
-	for i := range a.state.Nodes {
-		kind |= diag.KindOf(a.state.Nodes[i].Err)
-	}
-	return kind
 }
 
 // newAttempt returns an attempt with a new token. opts must not be modified afterwards.
@@ -303,28 +203,6 @@ type adoption struct{ driver *leaseDriver }
 // Answered passes the answer of one node to the driver as a vote.
 func (d adoption) Answered(c *node.Call, answer *node.Answer) {
 	d.driver.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
-}
-
-// awaitUndo waits until a failed attempt for a long mutex is undone on the nodes that had set its key. The program may
-// exit as soon as it gets the error, which would leave the keys behind.
-func (a *attempt) awaitUndo(ctx context.Context) {
-	if a.opts.byValue == nil || !a.l.settings.isLong(a.opts.ttl) {
-		return
-	}
-
-	var set []int
-	a.mu.Lock()
-	for i := range a.state.Nodes {
-		if a.state.Nodes[i].Code == backend.OK {
-			set = append(set, i)
-		}
-	}
-	a.mu.Unlock()
-
-	// A node runs its calls in order, so the answer to this read shows that the undo has run.
-	if set != nil {
-		inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, set)
-	}
 }
 
 // wasSent reports whether the attempt may have left a key on node i.

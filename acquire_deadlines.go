@@ -1,10 +1,12 @@
 package redlock
 
 import (
+	"context"
 	"errors"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file decides for how long an acquire goes on; its caller is the retry loop in redlock.go. A call has two waits:
@@ -222,4 +224,29 @@ func (lim *limits) quorumOptionEnd() time.Time {
 		return quorumDeadline(lim.holder.leftAt, lim.quorumWait)
 	}
 	return quorumDeadline(lim.polledAt, lim.quorumWait)
+}
+
+// endsSoon reports whether the deadline of ctx is less than wait away.
+func endsSoon(ctx context.Context, wait time.Duration) bool {
+	end, ok := ctx.Deadline()
+	return ok && time.Until(end) < wait
+}
+
+// pauseUntil sleeps before the next try of a call whose last one has ended with verdict. It returns an error if ctx ends
+// or the Locker stops.
+func (r *request) pauseUntil(ctx context.Context, verdict error, retryAt time.Time) error {
+	timer := time.NewTimer(time.Until(retryAt))
+	defer timer.Stop()
+
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
+	case <-r.l.stopping:
+		return ErrClosed
+	}
+
+	r.verdict = verdict
+	r.split = nil // the next split vote gets a deadline of its own
+	return nil
 }

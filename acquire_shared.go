@@ -2,8 +2,6 @@ package redlock
 
 import (
 	"context"
-	"fmt"
-	"slices"
 )
 
 // This file implements read locks, where several leases share one lock.
@@ -40,27 +38,4 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 		return err
 	}
 	return lease.do(ctx, fn)
-}
-
-// checkSharedNesting returns an error if a writer is nested in a reader of the same lock. It would wait for itself, or
-// with reentry write beside other readers. A reader may nest in any lease, since each keeps the writers out.
-func (r *request) checkSharedNesting() error {
-	switch {
-	case r.outer == nil || r.kind == kindShared:
-		return nil
-	case !r.outer.hold.isReaderOf(r.name): //mutant:Upgrades true
-		return nil
-	}
-	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, and no writer may nest in a reader; " +
-		"release that lease first, or acquire the write lock in its place"}
-}
-
-// nestedReadLocks returns the locks that the call's nested lease may only read: those of the outer lease, and a reader's
-// own. The other locks of a multi-lock stay open to nested writers.
-func (r *request) nestedReadLocks() []string {
-	outer := &r.outer.hold
-	if r.kind != kindShared || outer.isReaderOf(r.name) {
-		return outer.readLocks()
-	}
-	return slices.Concat(outer.readLocks(), []string{r.name})
 }

@@ -80,7 +80,7 @@ package redlock
 //	split vote    simultaneous attempts have each got some nodes, and none a quorum (acquire_splitvote.go)
 //	queue         the processes that wait for a lock, as the nodes store them
 //	line          the callers of one Locker that wait for a lock; they share one entry in its queue (wait.go)
-//	hand-over     a release passes the lease, with its token, to a waiter of the same Locker (lease_release.go)
+//	hand-over     a release passes the lease, with its token, to a waiter of the same Locker (lease_handover.go)
 //	generation    the number of a token's current holder; a hand-over or a ticket raises it
 //	admission     the steps between winning a lock and returning its lease (acquire_admission.go)
 //	run record    what the nodes store about a run of a job (job_history.go)

@@ -13,7 +13,7 @@ import (
 )
 
 // This file defines the options that block a free lock because of its last holder, and their errors: a job's period or
-// tick, and the crash pause. acquire_admission.go applies the options, and job_history.go has the run records.
+// tick, and the crash pause. acquire_steps.go applies the options, and job_history.go has the run records.
 
 // WithOncePer runs a job once per period, however many hosts start it. A caller that asks for the lock within
 // period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still

@@ -4,13 +4,11 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
-	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
@@ -105,74 +103,6 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return le.hold.extend(ctx, ttl)
 }
 
-// Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
-// stop. Its cause ([context.Cause]) is [ErrReleased], a *[LostError] or [ErrShutdown]. It carries the values of the
-// context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], even if the network
-// fails.
-//
-// The context keeps the Lease reachable. While a derived context has not been cancelled, or a function registered with
-// [context.AfterFunc] has not been stopped, the lease is renewed even if the program has no other reference to it.
-func (le *Lease) Context() context.Context {
-	le.mu.Lock()
-	defer le.mu.Unlock()
-
-	if le.ctx == nil {
-		inner, cancel := context.WithCancelCause(context.WithoutCancel(le.base))
-		le.hold.watch(le.base, cancel)
-		le.ctx = &leaseContext{Context: inner, lease: le, cancel: cancel}
-	}
-	return le.ctx
-}
-
-// leaseContext is a context that is cancelled when its lease ends.
-type leaseContext struct {
-	context.Context
-	lease  *Lease
-	cancel context.CancelCauseFunc
-}
-
-// Err also checks the lease against the clock, because the timer may be late. It cancels the context if the lease has
-// ended or Shutdown has begun.
-func (c *leaseContext) Err() error {
-	if err := c.Context.Err(); err != nil {
-		return err
-	}
-
-	if err := c.lease.Err(); err != nil {
-		c.cancel(err)
-	} else if c.lease.hold.isAskedToStop() {
-		c.cancel(ErrShutdown)
-	}
-	return c.Context.Err()
-}
-
-// Value returns the lease to FromContext, and to an Acquire that would otherwise wait for itself. It also exposes the
-// Locker's log and its Closed channel to other packages of this module.
-func (c *leaseContext) Value(key any) any {
-	switch k := key.(type) {
-	case leaseKey:
-		return c.lease
-	case events.LogKey:
-		return c.lease.l.log
-	case events.ClosedKey:
-		return c.lease.l.nodes.Closed
-	case heldKey:
-		if k.l == c.lease.l && slices.Contains(c.lease.hold.names(), k.name) && c.lease.Err() == nil {
-			return c.lease
-		}
-	}
-	return c.Context.Value(key)
-}
-
-// leaseKey is the context key of the innermost lease.
-type leaseKey struct{}
-
-// heldKey is the context key of the innermost valid lease on one lock of one Locker.
-type heldKey struct {
-	l    *Locker
-	name string
-}
-
 // FromContext returns the innermost lease that ctx carries, and whether there is one. A context carries a lease if it
 // derives from [Lease.Context], or from the context that [Locker.Do] passes to its function.
 func FromContext(ctx context.Context) (*Lease, bool) {
@@ -239,19 +169,6 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 		return fnErr // fn has returned the cause of its context, which is not to appear twice
 	}
 	return errors.Join(fnErr, lost)
-}
-
-// run calls fn with a context that is cancelled when ctx or the lease ends.
-func (le *Lease) run(ctx context.Context, fn func(ctx context.Context) error) error {
-	inner, cancel := context.WithCancelCause(ctx)
-	held := le.Context()
-	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
-	defer func() {
-		stop()
-		cancel(nil)
-	}()
-
-	return fn(&leaseContext{Context: inner, lease: le, cancel: cancel})
 }
 
 // Guard wraps fn so that every call runs under a lock. key computes the lock's name from the argument, which gives one

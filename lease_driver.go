@@ -7,11 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-multierror"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
@@ -27,7 +24,7 @@ import (
 //	└─ while acquiring ┘                       └ while held ─┘
 //
 //   - A request is one call of Acquire or a variant. It waits, and makes attempts.
-//   - An attempt asks the nodes for the lock, with a new token (redlock.go, acquire_attempt.go, acquire_splitvote.go).
+//   - An attempt asks the nodes for the lock, with a new token (redlock.go, acquire_attempt*.go, acquire_splitvote.go).
 //   - The driver of an attempt that has won renews the lease and ends it (lease_*.go).
 //   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (lease_hold.go,
 //     lease_reentry.go).
@@ -45,7 +42,7 @@ type leaseDriver struct {
 	opts        *lockSettings // the call's options; read-only, and often shared with the Locker
 	decided     chan struct{} // signaled when the acquire or release round is decided; nil between rounds
 	extending   *extendResult // of the extend round in flight; created by the first to wait for it
-	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (lease_hold.go)
+	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (lease_wanted.go)
 	releaseDone chan struct{} // closed when the running Release ends; created by a concurrent Release
 	left        time.Duration // the remaining validity when Release was first called
 
@@ -202,108 +199,6 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 	}
 }
 
-// isDoneExtending reports whether the lease has ended without deleting its keys, or is held and awaits no more answers.
-// ld.mu must be held.
-func (ld *leaseDriver) isDoneExtending() bool {
-	if ld.state.Phase == protocol.Held {
-		return !ld.state.AwaitsAny()
-	}
-	return ld.state.Phase == protocol.Left
-}
-
-// newSignal returns an empty channel for leaseDriver.decided, from the pool if possible.
-func (l *Locker) newSignal() chan struct{} {
-	if s, ok := l.signals.Get().(chan struct{}); ok {
-		return s
-	}
-	return make(chan struct{}, 1)
-}
-
-// recycleSignal returns ld.decided to the pool. ld.mu must be held, so that a concurrent signal cannot send on the
-// channel once another driver has it.
-func (ld *leaseDriver) recycleSignal() {
-	ld.drainSignal()
-	ld.l.signals.Put(ld.decided)
-	ld.decided = nil
-}
-
-// drainSignal discards a signal that was not received. ld.mu must be held.
-func (ld *leaseDriver) drainSignal() {
-	select {
-	case <-ld.decided:
-	default:
-	}
-}
-
-// signal wakes the goroutine that waits for a verdict. ld.mu must be held.
-func (ld *leaseDriver) signal() { waiters.Signal(ld.decided) }
-
-// await waits until the round is decided or the nodes time out. It returns ctx.Err() if ctx ends first.
-func (ld *leaseDriver) await(ctx context.Context) error {
-	_, err := ld.awaitNodes(ctx, ld.decided)
-	return err
-}
-
-// awaitNodes waits for signal, which the nodes' answers trigger, for one node timeout. The wait is prolonged by
-// extraTime while a node that has not answered is still making progress. It returns ctx.Err() if ctx ends first.
-func (ld *leaseDriver) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
-	// A caller that did the I/O itself has its answer already, and needs no timer.
-	select {
-	case <-signal:
-		return true, nil
-	default:
-	}
-
-	t := ld.l.getTimer(ld.l.settings.nodeTimeout)
-	defer ld.l.putTimer(t)
-	for {
-		select {
-		case <-signal:
-			return true, nil
-		case <-t.C:
-			more := ld.extraTime()
-			if more == 0 {
-				return false, nil
-			}
-			t.Reset(more)
-		case <-ctx.Done():
-			return false, ctx.Err()
-		}
-	}
-}
-
-// extraTime returns how much longer to wait for missing answers from nodes that are connecting, are still answering
-// earlier calls, or have to be asked again.
-func (ld *leaseDriver) extraTime() (d time.Duration) {
-	for i, v := range ld.l.nodes.Voters {
-		ld.mu.Lock()
-		awaited := ld.state.Awaits(i)
-		ld.mu.Unlock()
-		if awaited {
-			d = max(d, v.ForKey(ld.state.RoutingKey).Patience())
-		}
-	}
-	return d
-}
-
-// getTimer returns a timer that fires after d, from the pool if possible.
-func (l *Locker) getTimer(d time.Duration) *time.Timer {
-	t, ok := l.timers.Get().(*time.Timer)
-	if !ok {
-		return time.NewTimer(d)
-	}
-	t.Reset(d)
-	return t
-}
-
-// putTimer stops t and returns it to the pool. A timer that has fired is discarded, because with GODEBUG
-// asynctimerchan=1 a stale value may remain in its channel.
-func (l *Locker) putTimer(t *time.Timer) {
-	if t.Stop() {
-		l.timers.Put(t)
-	}
-}
-
 // effects lists the actions that follow from a change to a lease. They are collected under ld.mu, and applied after it
 // is unlocked.
 type effects struct {
@@ -332,27 +227,6 @@ func (ld *leaseDriver) apply(fx *effects) {
 	}
 }
 
-// setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
-// that was never admitted. It returns whether the lease has a crash marker.
-func (ld *leaseDriver) setReported(gen uint32, reported bool) (hasCrashMarker bool) {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-
-	if gen == ld.state.Generation {
-		ld.hiddenFromHooks = !reported
-	}
-	return ld.hasCrashMarker
-}
-
-// askToStop cancels the contexts of a held lease with ErrShutdown. The lease itself stays valid.
-func (ld *leaseDriver) askToStop() {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	if ld.state.Phase == protocol.Held {
-		ld.cancelAll(ErrShutdown)
-	}
-}
-
 // undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
 func (ld *leaseDriver) undo() {
 	for i, v := range ld.l.nodes.Voters {
@@ -365,31 +239,4 @@ func (ld *leaseDriver) undo() {
 
 		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &ld.state.Token, Undo: true}, clock.Quick(ld.l.settings.clock), false)
 	}
-}
-
-// nodeErrors returns the errors of the nodes whose answers did not count in the latest round. ld.mu must be held.
-func (ld *leaseDriver) nodeErrors(op string) (all *multierror.Error) {
-	for i := range ld.state.Nodes {
-		err := ld.state.Nodes[i].Err
-		if err == diag.ErrSilent { //nolint:errorlint // only the bare one, which names no cause
-			err = ld.l.nodes.Voters[i].ForKey(ld.state.RoutingKey).WhySilent()
-		}
-		if err != nil {
-			all = appendNode(all, ld.l.nodes.Names[i], op, err)
-		}
-	}
-	return all
-}
-
-// countLeases counts the leases that this Locker holds.
-func (l *Locker) countLeases() (n int) {
-	for _, e := range l.sched.All() {
-		ld := e.Lease
-		ld.mu.Lock()
-		if ld.state.Phase == protocol.Held {
-			n++
-		}
-		ld.mu.Unlock()
-	}
-	return n
 }

@@ -58,24 +58,6 @@ func endingOf(reason LostReason) protocol.Ending {
 	return protocol.Taken
 }
 
-// expiryReason returns the LostReason for a lease whose validity has run out. ld.mu must be held.
-func (ld *leaseDriver) expiryReason() LostReason {
-	if ld.state.TrustsExpiry() && ld.state.IsRefresh() {
-		return LostExpired // no refresh could have prevented it
-	}
-	if ld.state.FailedExtends > 0 || ld.state.InFlight {
-		return LostNoQuorum
-	}
-	return LostExpired
-}
-
-// lostError returns the error of a lease that was lost in a round of op. ld.mu must be held.
-func (ld *leaseDriver) lostError(reason LostReason, op string) *LostError {
-	// A lease that is kept alive expires without a failed or pending round only if this process did not run in time.
-	stalled := reason == LostExpired && ld.isKeptAlive() && !ld.state.TrustsExpiry()
-	return &LostError{Names: ld.state.Names(), Reason: reason, Until: ld.state.Validity.Until(), Nodes: ld.nodeErrors(op), Stalled: stalled}
-}
-
 // Expire implements [schedule.Lease]. It ends the lease if its validity or max hold has run out, and reports whether it
 // did.
 func (ld *leaseDriver) Expire(now clock.Moment) bool {
@@ -104,18 +86,6 @@ func (ld *leaseDriver) check(gen uint32) error {
 	return err
 }
 
-// aliveFor returns how much longer the lease of generation gen lasts without a renewal.
-func (ld *leaseDriver) aliveFor(gen uint32) time.Duration {
-	now := clock.Read(ld.l.settings.clock)
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-
-	if gen != ld.state.Generation || ld.state.Phase != protocol.Held {
-		return 0
-	}
-	return min(ld.state.Validity.Left(now.Instant)-ld.state.Margin(), ld.endAt()-now.Mono)
-}
-
 // checkLocked is like check, but leaves the effects to its caller. ld.mu must be held.
 func (ld *leaseDriver) checkLocked(gen uint32) (fx effects, err error) {
 	s := &ld.state
@@ -134,20 +104,6 @@ func (ld *leaseDriver) checkLocked(gen uint32) (fx effects, err error) {
 		return fx, ld.lost
 	}
 	return fx, ErrReleased
-}
-
-// endForClose ends the lease for Close. It returns the names of its locks if the holder had yet to release them.
-func (ld *leaseDriver) endForClose() []string {
-	ld.mu.Lock()
-	fx := ld.end(LostClosed)
-	unreleased := fx.lost != nil || ld.state.AwaitsRelease()
-	ld.mu.Unlock()
-	ld.apply(&fx)
-
-	if unreleased {
-		return ld.state.Names()
-	}
-	return nil
 }
 
 // abandon stops renewing a lease whose Lease has become unreachable, and so can never be released.
@@ -208,4 +164,15 @@ func (ld *leaseDriver) takeExpiredKeys(now clock.Moment) (free bool) {
 
 	ld.l.sched.Drop(&ld.due)
 	return s.KeepUntilExpiry.Swap(false)
+}
+
+// endAt returns the monotonic time at which the scheduler must end the lease: a margin before the end of its validity,
+// or at the end of its max hold if that is earlier. ld.mu must be held.
+func (ld *leaseDriver) endAt() time.Duration {
+	s := &ld.state
+	at := s.Validity.End() - s.Margin()
+	if ld.maxHold > 0 {
+		at = min(at, s.HeldSince.Mono+ld.maxHold)
+	}
+	return at
 }

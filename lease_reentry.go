@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"slices"
 	"time"
@@ -75,21 +76,6 @@ func (ld *leaseDriver) closeHandle(h *hold) bool {
 	return true
 }
 
-// cancelAll cancels the Contexts of all open Leases. ld.mu must be held, so that the lease cannot pass to another holder
-// while one of them is still live. That is safe because cancelling runs none of the caller's code.
-func (ld *leaseDriver) cancelAll(cause error) {
-	if ld.cancel != nil {
-		ld.cancel(cause)
-	}
-
-	for _, g := range ld.handles.nested {
-		mayFinish := g.duringShutdown && cause == ErrShutdown //nolint:errorlint // it is never wrapped here
-		if g.cancel != nil && !mayFinish {
-			g.cancel(cause)
-		}
-	}
-}
-
 // abandon closes the handle of a nested Lease that has become unreachable. If it was the last open one, the lease
 // itself is abandoned.
 func (g *handle) abandon() {
@@ -153,4 +139,27 @@ func (h *hold) nestIn(outer *hold, readLocks []string, optionErr error) (nested 
 	h.fence = outer.fence
 	h.cleanup = runtime.AddCleanup(h, (*handle).abandon, g)
 	return true, nil
+}
+
+// checkSharedNesting returns an error if a writer is nested in a reader of the same lock. It would wait for itself, or
+// with reentry write beside other readers. A reader may nest in any lease, since each keeps the writers out.
+func (r *request) checkSharedNesting() error {
+	switch {
+	case r.outer == nil || r.kind == kindShared:
+		return nil
+	case !r.outer.hold.isReaderOf(r.name): //mutant:Upgrades true
+		return nil
+	}
+	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, and no writer may nest in a reader; " +
+		"release that lease first, or acquire the write lock in its place"}
+}
+
+// nestedReadLocks returns the locks that the call's nested lease may only read: those of the outer lease, and a reader's
+// own. The other locks of a multi-lock stay open to nested writers.
+func (r *request) nestedReadLocks() []string {
+	outer := &r.outer.hold
+	if r.kind != kindShared || outer.isReaderOf(r.name) {
+		return outer.readLocks()
+	}
+	return slices.Concat(outer.readLocks(), []string{r.name})
 }

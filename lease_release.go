@@ -5,15 +5,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file implements Lease.Release, which either hands the lease over to the next caller of this Locker or deletes
-// its keys on every node.
+// This file implements Lease.Release, which either hands the lease over to the next caller of this Locker
+// (lease_handover.go) or deletes its keys on every node.
 
 // releasePlan is the result of beginRelease: what a Release still has to do once ld.mu is unlocked.
 type releasePlan struct {
@@ -68,13 +67,6 @@ func (ld *leaseDriver) release(ctx context.Context, h *hold, deadline time.Time)
 			}
 			return p.err
 		}
-	}
-}
-
-// reportRelease reports a Release to the hooks, unless the lease is hidden from them.
-func (ld *leaseDriver) reportRelease(ctx context.Context, p *releasePlan, err error) {
-	if !p.hiddenFromHooks && ld.l.settings.hooks != nil {
-		ld.l.notifyReleased(ctx, ReleaseEvent{Names: ld.state.Names(), Held: p.held, Left: p.left, Err: err})
 	}
 }
 
@@ -198,51 +190,6 @@ func (ld *leaseDriver) deleteKeys(ctx context.Context, p *releasePlan, now clock
 	return err
 }
 
-// deleteThroughOutage sends the deletes of round seq, and further rounds while no quorum answers: until the deadline, or
-// until the keys have expired anyway.
-func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, seq uint32, now clock.Moment, deadline time.Time) {
-	ld.mu.Lock()
-	deadline = earlier(deadline, time.Now().Add(ld.state.KeysLeft(now.Instant)))
-	ld.mu.Unlock()
-
-	bounded, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
-	isFirst := true
-	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func() error { // finishRelease builds the error
-		if isFirst { // the first round gets its whole node timeout, as without WithQuorumWait
-			isFirst = false
-			ld.sendDeletes(seq, now, len(ld.l.nodes.Voters) == 1)
-			_ = ld.await(ctx)
-		} else {
-			ld.sendDeletes(ld.repeatRelease(), clock.Quick(ld.l.settings.clock), false)
-			_ = ld.await(bounded)
-		}
-
-		var outage error
-		ld.mu.Lock()
-		outcome := ld.settleRelease()
-		if outcome == protocol.ReleaseNoQuorum {
-			outage = ld.releaseError()
-		}
-		ld.mu.Unlock()
-
-		if outage != nil {
-			ld.l.lines.RemoveHolder(&ld.inLine) // the callers of this Locker no longer wait for a holder, but for the nodes
-		}
-		return outage
-	})
-}
-
-// repeatRelease begins a further round of a release, and returns its number.
-func (ld *leaseDriver) repeatRelease() uint32 {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	ld.result = protocol.ReleaseOpen
-	ld.drainSignal()
-	return ld.state.BeginRelease()
-}
-
 // settleRelease decides the release round without the answers that are missing, and returns its outcome. ld.mu must be held.
 func (ld *leaseDriver) settleRelease() protocol.ReleaseOutcome {
 	if ld.result == protocol.ReleaseOpen {
@@ -279,179 +226,4 @@ func (ld *leaseDriver) finishRelease(left time.Duration) error {
 		return ld.releaseError()
 	}
 	return nil
-}
-
-// releaseError returns the error of a release round that has found no quorum. ld.mu must be held.
-func (ld *leaseDriver) releaseError() error {
-	s := &ld.state
-	done := s.DeletedCount()
-	return &QuorumError{
-		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: done, Failed: len(s.Nodes) - done,
-		Nodes: ld.nodeErrors("release"), late: true,
-	}
-}
-
-// handOver passes the lease to the next waiter of this Locker that has the same lease options, without contacting a
-// node. It returns that waiter, which the caller must wake with wakeNextWaiter, or nil if there is no hand-over.
-// ld.mu must be held.
-//
-// The token keeps its driver, so the calls in flight and the owed deletes are not affected. Only the Lease that the
-// driver serves changes, atomically under ld.mu.
-func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
-	// A process that has asked for the lock, or the next caller in a fair queue, must not be overtaken.
-	owedToQueue := ld.asked || ld.opts.fair
-	if owedToQueue || !ld.state.CanHandOver(now) || ld.l.isStopping() {
-		return nil
-	}
-	if ld.extendedPastTTL {
-		return nil // a crash of the next holder would block the lock for longer than its TTL
-	}
-	if ld.undoesMarker {
-		return nil // a late undo would delete the next holder's crash marker, which has the same token
-	}
-
-	next := ld.l.lines.NextWaiter(&ld.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == ld.opts.leaseOptions })
-	if next == nil {
-		return nil
-	}
-
-	// The old holder's contexts end before the next holder has the lease, so that the two never overlap.
-	ld.cancelAll(ErrReleased)
-	ld.cancel = nil
-	ld.handles = handles{}
-	ld.hiddenFromHooks = false
-
-	ld.state.HandOver(now, next.Data.Options.minHold)
-	ld.wanted = nil // the next holder gets its own channel
-	ld.maxHold = next.Data.Options.maxHold
-	ld.wakeExtenders()
-	ld.schedule()
-	return next
-}
-
-// wakeNextWaiter wakes the waiter that handOver returned. ld.mu must not be held.
-func (ld *leaseDriver) wakeNextWaiter(w *waiter) {
-	//mutant:Ownerless ld.undo() // deletes the keys between two holders, as if nobody held the token
-	ld.l.lines.SignalCaller(w)
-}
-
-// deadliner returns a child of a context, with the deadline of a call's wait.
-type deadliner = func(context.Context) (context.Context, context.CancelFunc)
-
-// acceptHandOver reports whether w can use the lease that was handed to it, extending it first if necessary. It
-// returns false if the lease has ended, the extension fails, another process is next or ctx has ended. bound limits the
-// wait for the extension.
-func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound deadliner) bool {
-	l := ld.l
-	now := clock.Read(l.settings.clock)
-	ld.mu.Lock()
-	gen := ld.state.Generation
-	held := ld.state.Phase == protocol.Held
-	alive, mustExtend := ld.state.CheckHandOver(now)
-	ld.mu.Unlock()
-
-	if !held {
-		ld.declineHandOver() // lost in the meantime
-		return false
-	}
-	if !alive || ctx.Err() != nil {
-		ld.declineHandOver()
-		return false
-	}
-
-	if confirmed := ld.confirmHandOver(ctx, w, bound, gen, mustExtend); !confirmed {
-		ld.declineHandOver()
-		return false
-	}
-
-	// Check the validity last: the confirmation takes time, and this goroutine may have been paused.
-	if ld.check(gen) != nil { //mutant:StaleGift false
-		ld.declineHandOver()
-		return false
-	}
-	return true
-}
-
-// confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip to renew the
-// lease if mustExtend is set, or if this process has had the lock for its share of time. In the second case it also
-// reads the queue, and gives way to any other waiter.
-func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound deadliner, gen uint32, mustExtend bool) bool {
-	search := ld.l.lines.BeginRivalSearch(w, &ld.inLine)
-	if search == nil && !mustExtend {
-		return true
-	}
-
-	until, cancel := bound(ctx)
-	defer cancel()
-
-	err := ld.extend(until, ld.opts.ttl, gen)
-	if lacksQuorum(err) {
-		ld.l.lines.RecordOutage(w, err) // the line makes no attempt that could notice it while the lease is passed along
-	}
-	if err != nil || ctx.Err() != nil {
-		return false
-	}
-
-	// A node answers in order, so the quorum of the renewal has answered the search, too.
-	return search == nil || ld.l.lines.EndRivalSearch(&ld.inLine, search)
-}
-
-// declineHandOver disposes of a lease that was handed to a call that cannot use it: it hands the lease to the next
-// waiter, or else releases it. It does not wait for the nodes.
-func (ld *leaseDriver) declineHandOver() {
-	l := ld.l
-	now := clock.Read(l.settings.clock)
-
-	// A lease that has ended needs no release, unless it has left long keys, which would block the lock for their TTL.
-	ld.mu.Lock()
-	s := &ld.state
-	leftLongKeys := s.Phase == protocol.Left && s.Long != nil
-	if s.Phase != protocol.Held && !leftLongKeys {
-		ld.mu.Unlock()
-		return
-	}
-
-	var nextWaiter *waiter
-	s.MinHold = 0 // the lease was never used, so no min hold applies
-	if s.Validity.Left(now.Instant) > 0 {
-		nextWaiter = ld.handOver(now)
-	}
-
-	var seq uint32
-	if nextWaiter == nil {
-		ld.clearMarkerOnRelease()
-		seq = s.ReleaseUnused()
-		ld.wakeExtenders()
-		l.sched.Drop(&ld.due)
-	}
-	ld.mu.Unlock()
-
-	if nextWaiter != nil {
-		ld.wakeNextWaiter(nextWaiter)
-		return
-	}
-	ld.sendDeletes(seq, now, false)
-	l.lines.RemoveHolder(&ld.inLine)
-}
-
-// clearMarkerOnRelease makes the coming release delete the crash marker, unless the lease was lost. After a loss the
-// marker stays, because the work was interrupted and its requests may still be in flight. ld.mu must be held.
-func (ld *leaseDriver) clearMarkerOnRelease() {
-	orderly := ld.lost == nil //mutant:OrderlyLoss true
-	if ld.hasCrashMarker && orderly && ld.state.CrashKey == "" {
-		ld.state.CrashKey = backend.CrashPrefix + ld.state.Key
-	}
-}
-
-// withdrawCrashMarker deletes the crash marker that a failed release has left, if any, as soon as the nodes answer. The
-// release's pending deletes are not enough: they delete the marker only while the lock lasts, and Close does not wait
-// for them.
-func (ld *leaseDriver) withdrawCrashMarker() {
-	ld.mu.Lock()
-	isLeft := ld.state.CrashKey != ""
-	ld.mu.Unlock()
-
-	if isLeft {
-		marker.NewCrash(ld.l.nodes, ld.state.Name, ld.opts.bucket).WithdrawReleased(ld.state.ID)
-	}
 }

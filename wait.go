@@ -208,7 +208,7 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 // withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	end := r.limits.lineEnd()
-	if end.IsZero() || r.countsTries() { // a call that counts tries may wait beyond that deadline (redsync_support.go)
+	if end.IsZero() || r.countsTries() { // a call that counts tries may wait beyond that deadline (redsync_tries.go)
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, end)

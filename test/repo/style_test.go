@@ -139,7 +139,7 @@ func (s *source) locks() {
 }
 
 // driverFiles matches the files of the root that may take a leaseDriver's mutex and read its state.
-var driverFiles = regexp.MustCompile(`^(redlock|acquire_attempt|acquire_splitvote|lease_\w+)\.go$`)
+var driverFiles = regexp.MustCompile(`^(redlock|acquire_attempt\w*|acquire_splitvote|lease_\w+)\.go$`)
 
 // checkDriverBorder keeps the code that a leaseDriver's mutex guards in driverFiles, so that whoever changes how a lease ends has
 // to read only those. The compiler keeps no border inside a package.

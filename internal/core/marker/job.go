@@ -15,7 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file records the runs of a job, so that several hosts run it only once. An acquire (acquire_admission.go in
+// This file records the runs of a job, so that several hosts run it only once. An acquire (acquire_steps.go in
 // package redlock) calls Check before it takes the lock, and Begin once it holds the lock. It calls Withdraw if it
 // returns no lease after all. The lease records the outcome with Conclude and Save.
 

@@ -1,0 +1,139 @@
+package redlock
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+)
+
+// This file repeats the calls of a Lease while no quorum answers (WithQuorumWait).
+
+// quorumDeadline returns until when a call of the Lease that begins now may wait for a quorum, or the zero time if it does not.
+func (h *hold) quorumDeadline() time.Time {
+	if h.quorumWait == 0 {
+		return time.Time{}
+	}
+	return quorumDeadline(time.Now(), h.quorumWait)
+}
+
+// retryWhileValid calls try, and repeats it while no quorum votes: until the deadline, or until the lease ends, whose
+// error it then returns.
+func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func() error) error {
+	if deadline.IsZero() {
+		return try()
+	}
+
+	ld := h.driver
+	until := func() time.Time { return earlier(deadline, time.Now().Add(ld.aliveFor(h.gen))) }
+	err := ld.l.retryForQuorum(ctx, until, try)
+	if lacksQuorum(err) {
+		return cmp.Or(ld.check(h.gen), err)
+	}
+	return err
+}
+
+// retryBeforeRelease is retryWhileValid for the work that precedes a release. It uses at most half of what is left of the
+// lease, which was valid when its holder had finished, and must not count as lost because of the wait.
+func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try func(context.Context) error) {
+	if deadline.IsZero() {
+		_ = try(ctx)
+		return
+	}
+
+	deadline = earlier(deadline, time.Now().Add(h.driver.aliveFor(h.gen)/2))
+	bounded, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+
+	// The first try gets its whole node timeout, as it does without WithQuorumWait.
+	tryCtx := ctx
+	_ = h.retryWhileValid(ctx, deadline, func() error {
+		defer func() { tryCtx = bounded }()
+		return try(tryCtx)
+	})
+}
+
+// advise adds the advice on WithQuorumWait to an error of the Lease. A program of package redsync has no such option.
+func (h *hold) advise(err error, deadline time.Time) error {
+	if h.options().byValue != nil {
+		return err
+	}
+	return withQuorumAdvice(err, deadline)
+}
+
+// aliveFor returns how much longer the lease of generation gen lasts without a renewal.
+func (ld *leaseDriver) aliveFor(gen uint32) time.Duration {
+	now := clock.Read(ld.l.settings.clock)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+
+	if gen != ld.state.Generation || ld.state.Phase != protocol.Held {
+		return 0
+	}
+	return min(ld.state.Validity.Left(now.Instant)-ld.state.Margin(), ld.endAt()-now.Mono)
+}
+
+// lateRefusal returns the error of the latest extend round, if that has failed and its answers by now are those of a quorum.
+// A round fails as soon as it cannot succeed, so its own error may blame an outage although a quorum votes.
+func (ld *leaseDriver) lateRefusal(gen uint32) error {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+
+	s := &ld.state
+	hasFailed := !s.InFlight && s.FailedExtends > 0
+	if s.Phase != protocol.Held || s.Generation != gen || !hasFailed {
+		return nil
+	}
+
+	if refusal := ld.extendError(); refusal.isHeld() {
+		return refusal
+	}
+	return nil
+}
+
+// deleteThroughOutage sends the deletes of round seq, and further rounds while no quorum answers: until the deadline, or
+// until the keys have expired anyway.
+func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, seq uint32, now clock.Moment, deadline time.Time) {
+	ld.mu.Lock()
+	deadline = earlier(deadline, time.Now().Add(ld.state.KeysLeft(now.Instant)))
+	ld.mu.Unlock()
+
+	bounded, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+
+	isFirst := true
+	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func() error { // finishRelease builds the error
+		if isFirst { // the first round gets its whole node timeout, as without WithQuorumWait
+			isFirst = false
+			ld.sendDeletes(seq, now, len(ld.l.nodes.Voters) == 1)
+			_ = ld.await(ctx)
+		} else {
+			ld.sendDeletes(ld.repeatRelease(), clock.Quick(ld.l.settings.clock), false)
+			_ = ld.await(bounded)
+		}
+
+		var outage error
+		ld.mu.Lock()
+		outcome := ld.settleRelease()
+		if outcome == protocol.ReleaseNoQuorum {
+			outage = ld.releaseError()
+		}
+		ld.mu.Unlock()
+
+		if outage != nil {
+			ld.l.lines.RemoveHolder(&ld.inLine) // the callers of this Locker no longer wait for a holder, but for the nodes
+		}
+		return outage
+	})
+}
+
+// repeatRelease begins a further round of a release, and returns its number.
+func (ld *leaseDriver) repeatRelease() uint32 {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	ld.result = protocol.ReleaseOpen
+	ld.drainSignal()
+	return ld.state.BeginRelease()
+}
