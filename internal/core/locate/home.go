@@ -36,6 +36,7 @@ type Home struct {
 	mu      sync.Mutex
 	members Members // empty before the first lookup, and after the client has left; replaced, but never modified
 	former  Members // of the deployment that the client has left last
+	misled  Members // of the strangers from which the client has returned to members; nil if it has not
 	version int     // counts the assignments to members, so that an outdated Search changes nothing
 
 	// doubtedAt is the start of the first lookup since then that has failed, and found only strangers at the configured
@@ -47,6 +48,11 @@ type Home struct {
 func (h *Home) Confirm(members Members) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
+	// A lookup that was under way when the client returned must not take it back to the strangers.
+	if members.Overlaps(h.misled) && !members.Overlaps(h.members) {
+		return
+	}
 	h.setMembers(members)
 }
 
@@ -144,6 +150,7 @@ func (s *Search) LeaveIfReplaced(m Miss) (hasLeft bool) {
 	}
 
 	h.former = h.members
+	h.misled = nil
 	h.setMembers(nil)
 	return true
 }
@@ -177,6 +184,7 @@ func (s *Search) returnIfLedBack() (hasReturned bool) {
 		return false
 	}
 
+	h.misled = h.members
 	h.setMembers(h.former) //mutant:StaysAway skip
 	return true
 }

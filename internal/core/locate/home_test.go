@@ -94,3 +94,17 @@ func TestHome_ReturnsOnlyIfNoAddressLeadsToThePresentDeployment(t *testing.T) {
 	require.Empty(t, sightings{"a": ourMembers}.probe(t.Context(), h))
 	require.True(t, h.Includes(ourMembers))
 }
+
+func TestHome_StaysAfterItsReturnAlthoughAnEarlierLookupFindsTheStrangers(t *testing.T) {
+	h := newOurHome()
+	require.True(t, allAway.search(h).LeaveIfReplaced(missAt(0)))
+	h.Confirm(otherMembers)
+	require.Empty(t, sightings{"a": ourMembers}.probe(t.Context(), h))
+
+	h.Confirm(otherMembers)
+	require.True(t, h.Includes(ourMembers))
+
+	require.True(t, allAway.search(h).LeaveIfReplaced(missAt(0)))
+	h.Confirm(otherMembers)
+	require.True(t, h.Includes(otherMembers), "the client may leave again")
+}
