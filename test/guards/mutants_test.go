@@ -474,6 +474,9 @@ func (c mutantCase) play(t *testing.T) (violation string) {
 	defer mutant.Turn(mutant.None)
 	violation = c.scenario(t)
 	require.NotEmpty(t, violation, "the mutant survived its scenario")
+	if showsTwoHolders.MatchString(violation) {
+		require.NotContains(t, offPath, c.m, "it ends in two holders, so its guard belongs on the reviewer's path")
+	}
 	return violation
 }
 

@@ -222,7 +222,7 @@ var clockReadings = map[string][]string{
 
 // pureFiles has what each may import.
 var pureFiles = map[string][]string{
-	"quorum.go":                   {"vote", "diag", "github.com/hashicorp/go-multierror"},
+	"quorum.go":                   {"vote"},
 	"clock.go":                    nil,
 	"internal/core/vote/*.go":     nil,
 	"internal/core/trust/*.go":    {"backend", "clock", "diag", "errtype", "seal", "token", "vote"},

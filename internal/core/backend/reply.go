@@ -25,7 +25,7 @@ const (
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
 )
 
-// Reply is the answer to the call of the same index. Package node may rewrite Replid to the form that a seal has, as by
+// Reply is the answer to the call of the same index. Package trust may rewrite Replid to the form that a seal has, as by
 // appending the count of evictions.
 type Reply struct {
 	Code Code

@@ -23,7 +23,7 @@
 //   - A call is resumed when package node sends it again, because the server had forgotten its script (NOSCRIPT, as after
 //     SCRIPT FLUSH) or its ACL had denied the call's bundle.
 //   - The connection check (Hello) asks a server what it is. The closing check (Check) ends a batch, and reads the
-//     server's role and seal. Package node decides by these whether the batch's replies count.
+//     server's role and seal. Package trust decides by these whether the batch's replies count.
 //   - The seal is the key by which clients know that a server has lost no locks. While the quarantine key exists, the
 //     server does not vote. The term, the origin and the change record are stored beside the seal, and are opaque here.
 //   - A label is text that a holder shows to others, and a ticket hands a lock to another process.

@@ -17,7 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file implements the connection check (Hello), from which package node learns what a server is and whether it may
+// This file implements the connection check (Hello), from which package trust learns what a server is and whether it may
 // vote, and the shorter Identify, which is used to follow failovers. Both mostly parse INFO.
 
 // infoText is the text of an INFO reply. Its methods allocate, so the hot path uses the function field instead.

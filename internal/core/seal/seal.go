@@ -60,7 +60,7 @@ const (
 )
 
 // Kind parses and classifies the seal text for a client with the settings s. replid is the node's current replication
-// ID, to which package node appends the count of evictions.
+// ID, to which package trust appends the count of evictions.
 func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	if text == "" {
 		return Missing, Seal{}

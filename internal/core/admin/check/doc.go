@@ -13,5 +13,5 @@
 // node.Evicts says that a server's settings allow evictions, not that there were any. node.EvictsAnyKey says that they
 // may also take keys without a TTL, such as the seal.
 //
-// No vote depends on this package: package node decides for itself which answers count.
+// No vote depends on this package: package trust decides which answers count.
 package check
