@@ -184,7 +184,7 @@ func (s *Search) returnIfLedBack() (hasReturned bool) {
 		return false
 	}
 
-	h.misled = h.members
+	h.misled = s.members   // not h.members, which an overlapping probe may have set back already
 	h.setMembers(h.former) //mutant:StaysAway skip
 	return true
 }

@@ -108,3 +108,17 @@ func TestHome_StaysAfterItsReturnAlthoughAnEarlierLookupFindsTheStrangers(t *tes
 	h.Confirm(otherMembers)
 	require.True(t, h.Includes(otherMembers), "the client may leave again")
 }
+
+func TestHome_RemembersTheStrangersAlthoughTwoProbesReturnAtOnce(t *testing.T) {
+	h := newOurHome()
+	require.True(t, allAway.search(h).LeaveIfReplaced(missAt(0)))
+	h.Confirm(otherMembers)
+	ledBack := sightings{"a": ourMembers}
+	for _, probe := range []*Search{ledBack.search(h), ledBack.search(h)} {
+		require.True(t, probe.returnIfLedBack())
+	}
+
+	h.Confirm(otherMembers)
+
+	require.True(t, h.Includes(ourMembers))
+}
