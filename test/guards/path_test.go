@@ -30,7 +30,7 @@ var offPath = []mutant.Mutant{
 	"HastyBurial", "NobodyGoesOn", "AllGoOn", "FightsReservations",
 
 	// A waiter is late, or out of turn.
-	"ResumedLate", "NoPassOn", "ReadersPass", "ArrivalTicket", "NoLeave", "NoStandBack", "NoYield", "OlderIgnored", "NoNotify",
+	"NoPassOn", "ReadersPass", "ArrivalTicket", "NoLeave", "NoStandBack", "NoYield", "OlderIgnored", "NoNotify",
 	"InheritedNumber", "KeepsPlace", "HopelessFirst", "DepartedTurn", "AskerBehind", "NoPrune", "NoPoll", "FreshTicket",
 	"EndlessGather", "NoGather",
 
@@ -129,7 +129,7 @@ func TestReviewersPath_HasEveryFileOfTrustThatDecidesAVote(t *testing.T) {
 		}
 	}
 
-	require.ElementsMatch(t, []string{"notice.go", "reason.go", "status.go", "survey.go", "wants.go"}, outside)
+	require.ElementsMatch(t, []string{"notice.go", "reason.go", "survey.go", "wants.go"}, outside)
 }
 
 func TestReviewersPath_IsNoLongerThanItSays(t *testing.T) {

@@ -9,7 +9,7 @@
  * and a partition is a sentinel that learns nothing or is not asked. Any one sentinel may fail over, as SENTINEL FAILOVER
  * does without an election. Sentinels do not forget their epochs, and clocks do not drift. */
 
-#define CONFIRM 1 /* for how many more ticks a confirmation is valid: node.ConfirmationTTL */
+#define CONFIRM 1 /* for how many more ticks a confirmation is valid: trust.ConfirmationTTL */
 #define LAG (2 * CONFIRM)
 #include "common.pml"
 #include "route.pml"

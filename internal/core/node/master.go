@@ -6,9 +6,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file passes the results of lookups to package trust, and keeps the connection with the master that they name. A
-// confirmation is about the node, and not about one connection. So a connection that may lead to an old master must end
-// before its replies can count under the confirmation of the successor.
+// This file passes the results of lookups to package trust, and keeps the connection with the master that they name. Once
+// they name another, nothing more is sent on the old connection, and a silent one is closed at once.
+//
+// Batches in flight may still return. They were sent under the old master's own confirmation (mustAwaitConfirmation), and a
+// backing counts from before its request, so the successor's quarantine outlasts them. Under Sentinel they give no vote at
+// all after a failover, since the old master's seal has an earlier term than the lookup has shown.
 
 // lookupOf describes a lookup that began at asked, and has just ended.
 func (p *Pipeline) lookupOf(asked clock.Instant, now clock.Moment) trust.Lookup {

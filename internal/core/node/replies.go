@@ -40,7 +40,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	p.silent = p.silent && err != nil
 	err = diag.ExplainTimeout(err)
 
-	p.trust.Identify(b.Calls, b.Replies)
+	p.trust.ResolveIdentities(b.Calls, b.Replies)
 	p.takeNotices()
 	if b.isGreeting {
 		p.slow = late

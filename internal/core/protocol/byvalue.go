@@ -48,12 +48,6 @@ func (s *State) CutToMaxTTL(from clock.Moment) {
 // onlyChecksValue reports whether the latest round is a refresh that adds no validity.
 func (s *State) onlyChecksValue() bool { return s.TrustsExpiry() && s.IsRefresh() }
 
-// needsBacking reports whether a node in quarantine counts in the latest round only with an earlier vote. A round that
-// adds no validity needs no such vote. If it did, the refreshes could fail for a whole quarantine (see hasGap).
-func (s *State) needsBacking() bool {
-	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
-}
-
 // limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen. The
 // other nodes answer Broken for an absent key, which then is no sign of a Break.
 func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() }

@@ -275,3 +275,10 @@ func (s *State) ExtendCounts() (granted, held, failed, pending int) {
 	}
 	return granted, held, failed, pending
 }
+
+// needsBacking reports whether a node in quarantine counts in the latest round only with an earlier vote. Every round does,
+// except a refresh of a mutex of package redsync, which adds no validity. Otherwise those
+// refreshes could fail for a whole quarantine (see hasGap).
+func (s *State) needsBacking() bool {
+	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
+}

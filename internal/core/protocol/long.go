@@ -91,15 +91,6 @@ func (s *State) KeyTTL(ttl time.Duration, now clock.Instant) time.Duration {
 	return max(ttl, s.Long.expiry.Left(now).Truncate(time.Millisecond), time.Millisecond)
 }
 
-// trusted returns for how much of ttl the holder relies on a node that has confirmed it.
-func (s *State) trusted(ttl time.Duration) time.Duration {
-	// A node that loses the key votes for others after a quarantine, which covers only the max TTL.
-	if s.Long == nil || s.Long.TrustsExpiry { //mutant:LongTrusted true
-		return ttl
-	}
-	return min(ttl, s.Long.MaxTTL)
-}
-
 // confirmedValidity returns the validity that the latest extend round gives if it succeeds.
 func (s *State) confirmedValidity() Validity {
 	if s.TrustsExpiry() {

@@ -41,8 +41,8 @@ func (s *State) validFrom(from clock.Moment, ttl time.Duration) Validity {
 	return Validity{From: from, Length: s.Rules.ValidFor(s.trusted(ttl))}
 }
 
-// Backing is the period in which a token may rely on one node. It begins at the start of a round in which the node's
-// answer counted, and lasts for as long as that round's validity. Mutual exclusion rests on one lemma: no node backs two
+// Backing is the period in which a token may rely on one node. The node's answer to a round gives it, and it lasts for as
+// long as that round's validity, counted from the round's start. Mutual exclusion rests on one lemma: no node backs two
 // conflicting tokens at once (docs/design/safety.md).
 type Backing struct {
 	From   clock.Instant
@@ -70,4 +70,13 @@ func (s *State) recordBacking(i int, ttl time.Duration) {
 	if n := &s.Nodes[i]; n.Backing.Length == 0 || v.End() > n.Backing.End() {
 		n.Backing = Backing{v.From.Instant, v.Length}
 	}
+}
+
+// trusted returns for how much of ttl the holder relies on a node that has confirmed it.
+func (s *State) trusted(ttl time.Duration) time.Duration {
+	// A node that loses the key votes for others after a quarantine, which covers only the max TTL.
+	if s.Long == nil || s.Long.TrustsExpiry { //mutant:LongTrusted true
+		return ttl
+	}
+	return min(ttl, s.Long.MaxTTL)
 }

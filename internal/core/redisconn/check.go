@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file reads the closing check, by which package node decides whether a batch's replies count. It also reads the
+// This file reads the closing check, by which package trust decides whether a batch's replies count. It also reads the
 // seal and the quarantine from a script's answer, as in the connection check (hello.go).
 
 // readCheck reads the closing check: DEL if there is a TryKey, MGET, INFO replication, and with Evictions INFO stats.

@@ -113,7 +113,8 @@ func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 }
 
 // Quarantine returns the time for which a node must not vote after it may have lost leases of up to maxTTL. By then
-// every lost key would have expired. It includes margins for clock drift and for rounding to whole seconds.
+// every lost key would have expired. The 1 % is the default drift between the servers' clocks and the holder's, and
+// the 2 s are a margin. A holder that expects more drift takes that off its own validity.
 func Quarantine(maxTTL time.Duration) time.Duration {
 	return maxTTL + maxTTL/100 + 2*time.Second
 }

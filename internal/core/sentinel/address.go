@@ -87,7 +87,7 @@ func (a *Address) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeo
 	}
 
 	// With "" for the current master's address, a server that is still a master never counts as retired.
-	return isRetiredMaster(&r[0], old, "")
+	return isNoRival(&r[0], old, "")
 }
 
 // Peers queries no server. A plain address has no term, so other servers cannot prove that its quarantine

@@ -20,12 +20,12 @@ func (w *Watch) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout
 
 	// Read the current master only now, since it may have changed during the query.
 	current, open := w.currentMaster()
-	return err == nil && open && isRetiredMaster(r, old, current)
+	return err == nil && open && isNoRival(r, old, current)
 }
 
-// isRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
+// isNoRival reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
 // the current master again. current is the address of the current master.
-func isRetiredMaster(r *backend.Reply, old trust.OldMaster, current string) bool {
+func isNoRival(r *backend.Reply, old trust.OldMaster, current string) bool {
 	if r.Code != backend.OK || r.Facts == nil {
 		return false
 	}

@@ -4,14 +4,15 @@
 // goroutine, reads no clock and does no I/O. Its caller, the transport (package node), reports what has happened and when:
 //
 //	a connection was opened or has ended   ReadGreeting, AdoptGreeting, RecordDisconnect, RecordNoAnswer
-//	a batch was answered                   Identify, ReadHello, JudgeBatch, ReadSealReply, in this order
+//	a batch was answered                   ResolveIdentities, ReadHello, JudgeBatch, ReadSealReply, in this order
 //	a lookup has named the master          ConfirmMaster, ConfirmOwner, ConfirmEpoch, RecordProbe, RecordReplaced
 //	a lookup has ended                     EndLookup, RejectUnconfirmed
 //	other servers were asked               ReadPeers, EndQuery
 //
 // In return it gets a [Verdict] on each batch, by which [State.Answer] turns a reply into a vote. [Wants] are the actions
 // that the State asks for, and ClosingCheck and BeginSeal build their calls. [Status], [Survey] and the notices only
-// describe. No other package can write the state, or the vote of an [Answer].
+// describe. No other package can write the state, or the vote of an [Answer]. The answers to other calls, such as
+// renewals, have no vote: one that must not count gets an error.
 //
 // "A reviewer's path" in docs/design/safety.md has the order in which to read the files, and docs/design/proof.md the
 // argument. Promises (P2) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" is a
@@ -19,7 +20,9 @@
 //
 // # Words
 //
-// Package seal defines the seal, the quarantine and the modes. [Kind] lists the kinds of node.
+// A node is one vote, which several servers may hold in turn; [Kind] lists the kinds. Its seal is a key with the deployment's
+// settings and the server's replication ID, which changes with every restart and promotion (package seal). A node that gets a
+// new seal does not vote during its quarantine, in which all leases expire that it may have lost.
 //
 //   - A check reads a server's role, replication ID and seal. The closing check is the last call of a batch. The connection
 //     check (Hello) also reads which process the server is, by its run_id.
@@ -34,7 +37,7 @@
 //
 // # What makes an answer a vote
 //
-// judgeCheck in eligible.go has the conditions, in one place. Three kinds of server fail them:
+// JudgeBatch in eligible.go checks the connection, judgeCheck the server, and readSeal its seal. Three kinds of server fail:
 //
 //   - A restarted server has no seal, or has a seal with the replication ID of its earlier process (readSeal in
 //     readseal.go). It gets a new seal together with a quarantine key (sealing.go), once the other nodes have shown that the
@@ -44,7 +47,9 @@
 //     that seal is stale too, and it gets the long quarantine.
 //   - An old master that has been demoted fails by its role. One that has not noticed its replacement has a valid seal, but
 //     its last confirmation expires before its successor's quarantine ends (failover.go). If it becomes the master again,
-//     its seal has an outdated term (term.go). A Plain node has weaker rules (address.go).
+//     its seal has an outdated term (term.go). Both hold for sentinels and Clusters. An endpoint's address must also follow
+//     the failover in time, and not lead back. A Plain node loses its vote only if this client sees its address move
+//     (address.go). A5 in docs/assumptions.md has a table of these cases.
 //
 // Everything else shortens a quarantine, or lets a renewal count during one, and needs a proof: origin.go, spared.go,
 // inquiry.go and predecessor.go. Best effort has no quarantine, so a node is sealed again and keeps voting. Test mode has no

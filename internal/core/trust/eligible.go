@@ -43,7 +43,7 @@ type Batch struct {
 	IsUnprobed bool
 }
 
-// JudgeBatch records that b was answered, and returns the verdict on its answers. [State.Identify] must have seen its
+// JudgeBatch records that b was answered, and returns the verdict on its answers. [State.ResolveIdentities] must have seen its
 // replies, and [State.ReadHello] its connection check.
 func (n *State) JudgeBatch(b Batch, now clock.Moment) (v Verdict) {
 	// A node is sealed only after recent checks of the others (membership.go). A check is dated by its request, so that

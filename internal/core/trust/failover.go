@@ -10,17 +10,20 @@ import (
 
 // This file takes the vote from a master that may have been replaced. Its answers count only for ConfirmationTTL after a
 // lookup began that showed it as the master. That confirmation comes from a majority of the sentinels, a majority of a
-// Cluster's masters (owner.go), or a new connection to an endpoint. An old master gets no further confirmation, so it loses
-// its vote whatever it believes itself. Its successor waits for that, in the long quarantine (quarantine.go).
+// Cluster's masters (owner.go), or a new connection to an endpoint.
+//
+// The lock assumes that no lookup confirms an old master if it begins more than ConfirmationTTL after the successor was
+// first confirmed (A5 in docs/assumptions.md). Two majorities share a member, which gives that for sentinels and Clusters. An
+// endpoint's address has to follow the failover within that time, or its old master has to show a silent replica. The last
+// vote of an old master therefore comes at most 2 * ConfirmationTTL after that moment, whatever it believes itself. That is
+// DeposedFor, by which its successor's quarantine is longer (quarantine.go).
 
-// DeposedFor is how long the old master of a Sentinel group or a Cluster may continue to grant locks after a partition:
-// a min-replicas-max-lag of 10 s, plus 2 s of slack.
+// DeposedFor is for how long an old master may still have a vote. A server with a min-replicas-max-lag of 10 s also stops
+// granting locks within this time. That is a second guard, which is needed only where the assumption above fails.
 const DeposedFor = 12 * time.Second
 
 // ConfirmationTTL is how long a confirmation of the master is valid. A client that is partitioned together with an old
-// master stops counting its votes after this time, even if that master still grants locks (hazard H12). The new
-// master's quarantine is extended by twice this time; the second half allows for sentinels that learn of a failover
-// late.
+// master stops counting its votes after this time, even if that master still grants locks (hazard H12).
 const ConfirmationTTL = DeposedFor / 2
 
 // isUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count. It is

@@ -18,7 +18,7 @@ type server struct {
 	facts backend.Facts
 }
 
-// Hello is a connection check that has been answered. [State.Identify] must have seen its reply.
+// Hello is a connection check that has been answered. [State.ResolveIdentities] must have seen its reply.
 type Hello struct {
 	Reply *backend.Reply
 	Sent  clock.Instant
@@ -45,8 +45,8 @@ func (n *State) ReadGreeting(h Hello, dialled clock.Instant, now clock.Moment) e
 // share. r shows no seal, so the first batch must carry a check of its own. AdoptGreeting returns whether r has passed,
 // and whether its facts are news.
 func (n *State) AdoptGreeting(r *backend.Reply, sent, answered clock.Instant) (hasPassed, isNews bool) {
-	replies := []backend.Reply{*r} // a copy, since Identify changes it and buckets share r
-	n.Identify([]backend.Call{{Op: backend.Hello}}, replies)
+	replies := []backend.Reply{*r} // a copy, since ResolveIdentities changes it and buckets share r
+	n.ResolveIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	err := n.HelloError(&replies[0])
 	if err != nil {
 		return false, false

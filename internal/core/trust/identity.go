@@ -13,11 +13,11 @@ import (
 
 // This file derives a server's identity from the reply to any check, and records whether a replica may take its place.
 // The identity is the replication ID, adjusted so that it changes whenever locks may have been lost, and seldom
-// otherwise. Identify sees each reply first, so all other code only compares Reply.Replid with the seal.
+// otherwise. ResolveIdentities sees each reply first, so all other code only compares Reply.Replid with the seal.
 
-// Identify records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
+// ResolveIdentities records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
 // identity that a valid seal must contain.
-func (n *State) Identify(calls []backend.Call, replies []backend.Reply) {
+func (n *State) ResolveIdentities(calls []backend.Call, replies []backend.Reply) {
 	for i := range replies {
 		c := &calls[i]
 		r := &replies[i]

@@ -9,14 +9,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file shortens the quarantine after a failover, using evidence from the old master. A promoted master is always
-// sealed with the long quarantine first. Every client that acquires locks then queries the other servers of the group
-// repeatedly; this is the inquiry. The first client to obtain a proof shortens the quarantine for all.
+// This file shortens the quarantine after a failover, using evidence from the old master. A promoted master is first
+// sealed with the long quarantine, less what spared.go takes off. Every client that acquires locks then queries the other
+// servers of the group repeatedly; this is the inquiry. The first client to obtain a proof shortens the quarantine for all.
 // test/model/failover.pml models the conditions.
 
 // MaxClockAhead is how far the new master's clock may be ahead of the old master's for the replicated keys to be
-// trusted. Keys are replicated with absolute expiry times, so they expire early by that much. The drift allowance of
-// every lease already includes this time.
+// trusted. Keys are replicated with absolute expiry times, so they expire early by that much. The fixed part of the
+// default Drift allows for this time.
 const MaxClockAhead = 2 * time.Millisecond
 
 // Question identifies the old master that an inquiry round asks about.

@@ -175,17 +175,6 @@ func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
 	return o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal)
 }
 
-// quarantineOf returns how long a quarantine with this origin lasts. It is never 0, which would mean that the node votes.
-func (n *State) quarantineOf(o origin) time.Duration {
-	if o.oldMasterStopped {
-		return n.settings.Quarantine
-	}
-	return max(time.Millisecond, n.longQuarantine()-o.spared)
-}
-
-// sealQuarantine returns the full length of the quarantine of the seal that was read last.
-func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.seal.text)) }
-
 // explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
 // nothing is known, and the long quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {

@@ -142,3 +142,14 @@ func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	s := n.quarantined(left, n.whyQuarantined())
 	return &Answer{vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }
+
+// quarantineOf returns how long a quarantine with this origin lasts. It is never 0, which would mean that the node votes.
+func (n *State) quarantineOf(o origin) time.Duration {
+	if o.oldMasterStopped {
+		return n.settings.Quarantine
+	}
+	return max(time.Millisecond, n.longQuarantine()-o.spared)
+}
+
+// sealQuarantine returns the full length of the quarantine of the seal that was read last.
+func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.seal.text)) }

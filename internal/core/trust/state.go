@@ -31,7 +31,7 @@ type Config struct {
 	Name         string
 	DB           int
 	Timeout      time.Duration // the node timeout, after which a request is late
-	Lag          time.Duration // how long a replaced master of this vote may continue to grant locks
+	Lag          time.Duration // how long a replaced master of this vote may continue to grant locks: DeposedFor, or 0 for a Plain node
 }
 
 // State decides whether the answers of one node count. It outlasts the connections, so each part describes the server that

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file describes a State to the transport, which chooses its waits and its reports by it. Nothing here decides a vote.
+// This file describes a State to the transport, which chooses its waits and its reports by it, and to the operators' code,
+// which takes the length of a quarantine from it.
 
 // Status is a copy of what a State knows at one moment.
 type Status struct {

@@ -10,7 +10,7 @@
 // its locks over buckets. In cache mode a ledger, one key on each node, puts evicted keys back.
 //
 // A seal is stale if it has this client's settings but the node may have lost data since, and foreign if it has others.
-// node.Evicts says that a server's settings allow evictions, not that there were any. node.EvictsAnyKey says that they
+// backend.Facts.Evicts says that a server's settings allow evictions, not that there were any. backend.Facts.EvictsAnyKey says that they
 // may also take keys without a TTL, such as the seal.
 //
 // No vote depends on this package: package trust decides which answers count.
