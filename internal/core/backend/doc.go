@@ -9,17 +9,13 @@
 //
 // The comments use these words:
 //
-//   - A token is the random value of a lock's key, which identifies its holder. Break frees a lock by force, and leaves
-//     a mark (MarkKey) so that no renewal sets the key again. MarkerKey is another key: the crash marker.
-//   - A ticket passes a held lock from one process, the giver, to another, which redeems it.
-//   - The seal is the key that shows whether a node may have lost locks. If so, the node does not vote for a quarantine
-//     (package seal). The closing check reads both at the end of a batch. The term, the origin and the change record
-//     are stored beside the seal (keys.go).
+//   - Break frees a lock by force, and leaves a mark (MarkKey) so that no renewal sets the key again. MarkerKey is another
+//     key: the crash marker.
+//   - A label is text that a holder shows to others.
 //   - A record is state that outlives a lease, such as the last run of a job, or the crash marker of a holder.
-//   - A bucket is a part of a Cluster's locks, whose keys share a hash tag.
 //   - Cache mode is for servers that evict keys. Its ledger puts them back (ledger.go).
 //   - An older client runs an earlier release of this library on the same servers.
-//   - TIME is the server's clock. The pipeline is the code in package node that sends one node's calls.
+//   - TIME is the server's clock.
 //
 // This package does no I/O, and knows nothing of leases or votes.
 package backend

@@ -10,9 +10,5 @@
 //
 // [Advice] splits any of these back into the problem and the advice, for reports.
 //
-// A vote is one voice in a lock's quorum: a server, a Sentinel group's master, or a share of a Cluster's slots. A node
-// that may have lost locks is in quarantine, and does not vote until they have expired. The quarantine begins when a
-// client writes the node's seal, the key that records the settings and the server's identity.
-//
 // This package takes no locks and opens no connections.
 package diag

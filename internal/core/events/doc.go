@@ -6,8 +6,7 @@
 //   - A [Log] writes at most one warning in ten seconds for each subject.
 //
 // Events come from the goroutines that talk to the nodes (the pipelines) and that time the renewals (the scheduler). If
-// the user's code blocked those, leases would expire. A node has one voter, except in a Cluster, where it has one for
-// each bucket: a group of locks whose keys share a slot.
+// the user's code blocked those, leases would expire.
 //
 // This package does not interpret the events. It calls the functions that it is given.
 package events

@@ -10,8 +10,7 @@
 //
 // So every block is stored on a majority before it is used, and any later majority includes a node that has it.
 //
-// A block has one number for the winner, and one for each hand-over, which passes the lease to another caller of the same
-// Locker. The quarantine is the time for which a node that may have lost its data does not vote.
+// A block has one number for the winner, and one for each hand-over.
 //
 // An Attempt has no goroutine and reads no clock: the Locker drives it. This package sends
 // nothing and decides no round. Package fence checks fencing tokens at the protected resource.

@@ -26,11 +26,9 @@
 //     a run. A run counts if it uses up its tick or period. With Rerun, only a successful run counts.
 //   - A history's stamp is a digest of it. A write lists the stamps and markers that its writer has seen, and replaces
 //     no others.
-//   - A ticket passes a lock from its holder, the giver, to another process, which redeems it. A dead ticket can no
-//     longer be redeemed, but its keys may still block the lock.
+//   - A dead ticket can no longer be redeemed, but its keys may still block the lock.
 //   - A node is eligible if it has answered and may vote. It is holding if it also has the writer's token at the lock's
 //     key, even if it refused the write because of a record that the writer had not seen.
-//   - An owed call is sent again to the nodes that have not confirmed it.
 //   - An older client runs an earlier version of this library.
 //
 // docs/design/run-records.md explains the guarantees for jobs.

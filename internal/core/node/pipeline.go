@@ -135,10 +135,9 @@ type Pipeline struct {
 	lookupBegan  clock.Instant // when the last one began
 	probeWaitEnd time.Duration // monotonic: when a batch stops waiting for a probe; 0 if none waits (probe.go)
 
-	// Whether the node is down for callers (isDownForCallers).
-	// markDown sets backoff when there is no usable connection, and MarkStalled when a
-	// dial or a connection is late and goes on. So the node can be down for callers in any phase. Only markUp and
-	// endIdleDials clear backoff and failure.
+	// Whether the node is down for callers (isDownForCallers). markDown sets backoff when there is no usable connection,
+	// and MarkStalled when a dial or a connection is late and goes on. So the node can be down for callers in any phase.
+	// Only markUp and endIdleDials clear backoff and failure.
 	backoff    time.Duration // the pause between dials, which doubles with each that fails
 	failure    error         // why the node is down; also set after a break or a silence that has not taken it down yet
 	breaks     int           // how many connections have broken since the last complete batch

@@ -12,14 +12,8 @@
 //
 // The comments also use these words:
 //
-//   - A voter is the client's connection to a node, and its pipeline queues the calls (package node). A Cluster counts
-//     as one or more nodes, its votes. Each vote has buckets: hash tags over which the locks are spread.
-//   - A plain node is listed by its address, and not as a Sentinel group, a Cluster or a managed endpoint. A probe is a
-//     new connection that shows where an address leads.
-//   - A seal is a key with the deployment's settings, without which a site does not vote (package seal). A foreign seal
-//     has other settings than this client. A list of nodes is in force until an operator closes or retires its seals.
+//   - A list of nodes is in force until an operator closes or retires its seals.
 //   - The call backend.Check reads a seal, and is not Locker.Check. A Hello also reads the server's configuration.
-//   - In cache mode each site has a ledger, a key from which evicted keys are put back.
 //   - Set.following is the context of the background work and of extra connections. It ends as the Set closes.
 //
 // This package knows nothing of leases, and counts no votes. The errors that users inspect are built by functions in

@@ -27,18 +27,14 @@
 //
 // # Words
 //
-//   - A round is one call to all nodes, and their answers. The max TTL is the longest time for which a holder trusts a
-//     round. A long lease has keys with a higher TTL, and a refresh confirms them without making them last longer.
-//   - A node that may have lost keys, as in a restart, is in quarantine: it votes for no new holder until the leases
-//     that it may have forgotten are over.
+//   - An extend prolongs a key, and a renewal is an extend that keeps a lease alive. A long lease has long keys, and a
+//     refresh confirms them without making them last longer.
 //   - The vote Held is a node's refusal, whereas the phase Held means that this token has the lock.
 //   - A node backs a token for as long as the validity of a round in which its answer counted ([Backing]).
 //   - A node answers an extend with Mine if it had the key, Readded if it has set the absent key again, Other if
 //     another holder has the lock, and Broken if the key is absent and may not be set. It answers a release with
 //     Deleted, or with Gone if it lacked the key.
-//   - A hand-over passes a lease to another caller of the same Locker. A ticket passes the lock to another process,
-//     which redeems it.
-//   - An owed delete is one that the client sends again because a node has not confirmed it.
+//   - A hand-over passes a lease to another caller of the same Locker.
 //   - [State.NeedsRefresh] says that a lease has long keys, and so depends on refreshes. It does not say that one is due.
 //
 // docs/design/guards.md lists the hazards (H1) and promises (P1) that comments cite. A comment that begins with

@@ -18,18 +18,11 @@
 //
 // # Words
 //
-//   - A call is one operation, and may take several commands. A batch is the calls that are sent in one write. The
-//     server's answers to a call's commands make one reply, and a refusal is an answer that is an error.
+//   - A call may take several commands. The server's answers to them make one reply, and a refusal is an answer that is an error.
 //   - A call is resumed when package node sends it again, because the server had forgotten its script (NOSCRIPT, as after
 //     SCRIPT FLUSH) or its ACL had denied the call's bundle.
-//   - The connection check (Hello) asks a server what it is. The closing check (Check) ends a batch, and reads the
-//     server's role and seal. Package trust decides by these whether the batch's replies count.
-//   - The seal is the key by which clients know that a server has lost no locks. While the quarantine key exists, the
-//     server does not vote. The term, the origin and the change record are stored beside the seal, and are opaque here.
-//   - A label is text that a holder shows to others, and a ticket hands a lock to another process.
-//   - The ledger is the sorted set from which cache mode restores evicted keys.
-//   - A request is late after the node timeout, which parameters call timeout. It then fails, unless its context has
-//     overtime: further time in which the answer is still accepted (package hedge).
+//
+// Parameters call the node timeout timeout. A request then fails, unless its context has overtime (package hedge).
 //
 // This package knows nothing of leases, votes or quorums.
 package redisconn

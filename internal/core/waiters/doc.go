@@ -66,8 +66,6 @@
 //     is something else: WithCrashPause keeps a lock from all callers after its holder has failed to release it.
 //   - A min hold keeps a lock taken for a minimum time, even if its holder releases it sooner.
 //   - A verdict is the error that tells a caller why it has to wait.
-//   - A voter is the client's handle on one node. On a Cluster, a node's keys are spread over buckets, which are hash
-//     tags, and one call can use only the keys of one bucket.
 //
 // A comment that begins with "mutant:" is a fault that a test build switches on, to show that a test notices it.
 package waiters

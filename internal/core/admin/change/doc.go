@@ -7,12 +7,8 @@
 //     list before it opens the new one, so that clients of the two lists never hold the same lock. While both are
 //     closed, package carry copies the state that outlives a lease.
 //
-// The comments use these words:
+// Package nodeset defines a site. These words are this package's own:
 //
-//   - A site is a seal site of package nodeset: a node, or a bucket of a Cluster. A Cluster counts as one or more
-//     nodes, its votes, each of which has many buckets.
-//   - A pipeline sends a client's calls to one site, and by itself seals a site that has lost its seal (package node).
-//     A Hello is the call that reads a server's identity, settings and seal.
 //   - A seal is in force if its node may vote. A node is closed while a change suspends its seal, opened once it has
 //     the new list's seal, retired once it has left its list, and empty if it has no seal. A gone node is one that the
 //     operator has declared permanently shut down.

@@ -2,13 +2,11 @@
 // crash markers and crash pauses. A ticket is bound to its servers and cannot be copied, so a change that would
 // invalidate one is refused.
 //
-// A fence counter is the source of a lock's fencing tokens. A run record says that a scheduled job has run. A crash
-// marker names a holder that has not released, and becomes a pause if that holder has crashed. A ticket passes a held
-// lock to another process. A site is a node, or a bucket of a Cluster: one of the hash tags over which each of the
-// Cluster's votes spreads its locks.
+// A fence counter is the source of a lock's fencing tokens. Package marker describes the other state, and package nodeset
+// defines a site.
 //
-// Package change calls [Check] before it closes the old list, and [Copy] before it opens the new one. A closed list
-// grants no locks. A gone node is one that the operator has declared permanently shut down; it is not asked.
+// Package change calls [Check] before it closes the old list, and [Copy] before it opens the new one. A node that
+// is declared gone is not asked.
 //
 // [Check] and [Copy] scan each old server once, and then read and write in batches. Every write is conditional
 // on what was read, so a copy may be interrupted and repeated. The seals are closed during the copy, so replies are
