@@ -247,7 +247,9 @@ func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
 	}
 	s.unsealed = kind == seal.Missing || kind == seal.Stale || wasReplaced
 
-	s.ahead = time.Duration(n.clock.ahead) * time.Microsecond
+	if ahead := n.clock.ahead; ahead != 0 {
+		s.ahead = time.Duration(ahead) * time.Microsecond
+	}
 
 	wake := n.members.observe(n.config.Index, s, newlyUnsealed, n.config.Timeout)
 	if wake {
