@@ -17,6 +17,7 @@ const (
 	OriginPrefix     = OwnKeys + "o:"          // the server process that was sealed, and the master that it replaced
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
 	ListsPrefix      = OwnKeys + "v:"          // the node lists that clients are using
+	ProbesPrefix     = OwnKeys + "p:"          // the probe records; the clients' prefix is followed by an address
 	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has ignored
 	LedgerPrefix     = OwnKeys + "d:"          // the ledger of cache mode: see ledger.go
 	// TryPrefix names a key that never exists. On servers that let scripts write while they refuse plain writes, the

@@ -25,6 +25,16 @@ func (now Instant) ShortestSince(a Instant) time.Duration {
 	return min(now.Mono-a.Mono, now.Boot-a.Boot, now.Wall-a.Wall)
 }
 
+// Add returns the instant that is d later on each clock.
+func (now Instant) Add(d time.Duration) Instant {
+	return Instant{now.Mono + d, now.Boot + d, now.Wall + d}
+}
+
+// Earliest returns the earlier reading of a and b on each clock, so that LongestSince it is no less than since either.
+func Earliest(a, b Instant) Instant {
+	return Instant{min(a.Mono, b.Mono), min(a.Boot, b.Boot), min(a.Wall, b.Wall)}
+}
+
 // Moment is an Instant together with the time.Time that is shown to callers.
 type Moment struct {
 	Instant

@@ -14,7 +14,7 @@ import (
 // callers. The pipeline's upkeep travels in the same batches. request.go builds each call.
 
 // Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
-// needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, and the closing check. The kills
+// needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, the probe record, and the closing check. The kills
 // and deletes come early, so that no key that a broken connection has left refuses a caller. The closing check comes
 // last, so that it shows whatever the server has lost up to the last of the calls, and any seal that the batch wrote.
 type Batch struct {
@@ -31,12 +31,13 @@ type Batch struct {
 	purges          bool          // the call after the callers' calls purges the ledger
 	owedAt, outAt   int
 	sealAt, checkAt int // -1 if absent
+	recordAt        int // -1 if absent
 
 	// How things stood when the batch was sent. Its replies are judged by these, and not by what holds when they come.
 	sentAt      clock.Instant
 	followsLate bool // the reply before it was late; if this one is too, the node is down for callers (judgePace)
 	alone       bool // the connection had no other batch in flight (wasLate); never set for a bucket, which shares it
-	unprobed    bool // a Plain node had no recent probe; if the server turns out to replicate, its calls are sent again
+	unprobed    bool // the server had no recent confirmation; if it needs one and gets none from this batch, the calls are sent again
 
 	written []chan<- struct{} // Call.Written of the callers' calls, which the driver signals
 	results []Result          // the answers, which Replied collects
@@ -85,6 +86,9 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 		b.sealAt = len(b.Calls)
 		b.Calls = append(b.Calls, p.trust.BeginSeal(now))
 		p.takeNotices()
+	}
+	if due.record {
+		p.addRead(b)
 	}
 	if hasVotes || due.check {
 		b.checkAt = len(b.Calls)

@@ -54,10 +54,23 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	if isFixed || p.confirming || p.isVoterClosing {
 		return false
 	}
+	if p.trust.Sharing().HasCompany {
+		return p.hasOldOwnProbe(now)
+	}
 
 	// A failed lookup of the master leaves ConfirmedAt as it is, so confirmAt spaces out the retries.
 	intervalOver := now.LongestSince(status.ConfirmedAt) >= p.confirmEvery() && now.Mono >= p.confirmAt
 	return intervalOver || p.mustAwaitConfirmation(now)
+}
+
+// beginConfirmation returns the step that begins a confirmation.
+func (p *Pipeline) beginConfirmation(now clock.Moment) Step {
+	p.confirming = true
+	p.confirmAt = now.Mono + p.confirmEvery()
+	p.lookupBegan = now.Instant
+	p.reads.hasGivenUp = false
+	p.reads.isOld = false
+	return Step{Want: WantConfirm}
 }
 
 // confirmed completes a WantConfirm, after the Follower has recorded the result. err is the reason if there was no

@@ -9,7 +9,7 @@ import (
 // This file passes the results of lookups to package trust, and keeps the connection with the master that they name. Once
 // they name another, nothing more is sent on the old connection, and a silent one is closed at once.
 //
-// Batches in flight may still return. They were sent under the old master's own confirmation (mustAwaitConfirmation), and a
+// Batches in flight may still return. They count only under the old master's own confirmation (mustAwaitConfirmation, awaitRecord), and a
 // backing counts from before its request, so the successor's quarantine outlasts them. Under Sentinel they give no vote at
 // all after a failover, since the old master's seal has an earlier term than the lookup has shown.
 
@@ -55,7 +55,7 @@ func (v *Voter) RecordProbe(d trust.Destination, asked clock.Moment) {
 		}
 
 		// The old server may still answer, but other clients now get their locks from the new one.
-		moved := p.trust.RecordProbe(d, clock.Quick(v.clock).Instant)
+		moved := p.trust.RecordProbe(d, asked.Instant, clock.Quick(v.clock).Instant)
 		if moved { //mutant:MoveIgnored false
 			p.leaveOldMaster()
 		}

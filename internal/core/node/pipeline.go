@@ -134,6 +134,7 @@ type Pipeline struct {
 	confirmAt    time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
 	lookupBegan  clock.Instant // when the last one began
 	probeWaitEnd time.Duration // monotonic: when a batch stops waiting for a probe; 0 if none waits (probe.go)
+	reads        reads         // of the probe record (shared.go)
 
 	// Whether the node is down for callers (isDownForCallers). markDown sets backoff when there is no usable connection,
 	// and MarkStalled when a dial or a connection is late and goes on. So the node can be down for callers in any phase.
@@ -236,6 +237,9 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 		return true
 	}
 	if len(p.queue) > 0 || p.catchesUp || p.slow {
+		return true
+	}
+	if p.isOwnProbeOwed() || p.isReportDue() {
 		return true
 	}
 
@@ -379,6 +383,7 @@ func (p *Pipeline) endConnection() {
 	p.paceTestAt = 0
 	p.broken = false
 	p.adopted = false
+	p.reads = reads{}
 
 	if p.isDownForCallers() {
 		p.reports.add(Event{GaveUp: true})

@@ -19,6 +19,9 @@ const manyClients = 250
 // maxProbeWait is the longest that calls wait for a probe, apart from its round trips.
 const maxProbeWait = time.Second
 
+// probeTrips are the round trips of a probe: DNS, TCP, TLS (two with TLS 1.2), login and INFO.
+const probeTrips = 6
+
 // isProbed reports whether the pipeline itself probes its Plain node, and makes batches wait for that.
 func (p *Pipeline) isProbed(now clock.Moment) bool { return p.trust.Status(now).IsProbed }
 
@@ -37,8 +40,7 @@ func (p *Pipeline) probePatience() time.Duration {
 		}
 	}
 
-	// The round trips are those of DNS, TCP, TLS (two with TLS 1.2), login and INFO.
-	return wait + 6*min(p.pace.rtt.least(), p.Timeout)
+	return wait + probeTrips*min(p.pace.rtt.least(), p.Timeout)
 }
 
 // lacksProbe reports whether the last new connection is too old for a batch that is sent now, and no probe is overdue.

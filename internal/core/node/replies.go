@@ -113,10 +113,17 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) trust.Verdict {
 	if b.checkAt >= 0 {
 		answered.Check = &b.Replies[b.checkAt]
 	}
+	if b.recordAt >= 0 {
+		answered.Record = &b.Replies[b.recordAt]
+	}
 	//mutant:ResumedUnchecked if slices.ContainsFunc(b.out, func(c *Call) bool { return c.resumed }) { answered.Check = nil }
 
 	verdict := p.trust.JudgeBatch(answered, now)
 	p.takeNotices()
+	if answered.Record != nil {
+		p.endRead(answered.Record, now)
+	}
+
 	p.isEndingConn = p.isEndingConn || verdict.EndsConn
 	if verdict.NeedsHello {
 		// Make a connection check due, and send it even if no caller is waiting.

@@ -31,6 +31,9 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.trust.BeginAgeLookup()
 		return Step{Want: WantConfirm}
 	}
+	if p.isOwnProbeOwed() {
+		return p.beginConfirmation(now)
+	}
 
 	if !p.hasRoom() {
 		return Step{}
@@ -49,13 +52,9 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.catchesUp = false
 		return Step{}
 	case p.isConfirmDue(now):
-		p.confirming = true
-		p.confirmAt = now.Mono + p.confirmEvery()
-		p.lookupBegan = now.Instant
-		return Step{Want: WantConfirm}
+		return p.beginConfirmation(now)
 	case p.mustAwaitConfirmation(now) && !p.isVoterClosing: // during Close, releases are sent anyway, and no vote counts
-		p.limitProbeWait(now)
-		return Step{}
+		return p.awaitConfirmation(now)
 	}
 
 	b, cancelled := p.buildBatch(due, now)
@@ -66,6 +65,19 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 
 	step := p.send(b, now)
 	step.Cancelled = cancelled
+	return step
+}
+
+// awaitConfirmation returns the next step of a pipeline whose batch has to wait for a confirmation.
+func (p *Pipeline) awaitConfirmation(now clock.Moment) Step {
+	var step Step
+	if p.trust.Sharing().HasCompany {
+		step = p.awaitRecord(now)
+	}
+
+	if p.confirming {
+		p.limitProbeWait(now)
+	}
 	return step
 }
 
@@ -84,7 +96,7 @@ func (p *Pipeline) hasRoom() bool {
 // of them may bring it. A purge always comes with a check.
 func (p *Pipeline) needsBatch(due upkeep) bool {
 	checksNow := due.check && len(p.out) == 0
-	if due.seal || checksNow {
+	if due.seal || checksNow || p.isReportDue() {
 		return true
 	}
 	return p.hasCatchUpCalls() || p.hasSendable()
@@ -115,7 +127,7 @@ const spareBatches = 8
 // newBatch returns an empty batch.
 func (p *Pipeline) newBatch() *Batch {
 	if len(p.spare) == 0 {
-		return &Batch{sealAt: -1, checkAt: -1}
+		return &Batch{sealAt: -1, checkAt: -1, recordAt: -1}
 	}
 
 	b := p.spare[len(p.spare)-1]
@@ -136,6 +148,6 @@ func (p *Pipeline) recycle(b *Batch) {
 	clear(b.owed)
 	clear(b.results)
 
-	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], out: b.out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
+	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], out: b.out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1, recordAt: -1}
 	p.spare = append(p.spare, b)
 }

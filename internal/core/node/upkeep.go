@@ -62,6 +62,8 @@ type upkeep struct {
 	purge bool // remove the expired entries of the ledger (ledger.go)
 	seal  bool // send a Seal call
 	check bool // send the closing check, even if no vote needs it
+
+	record bool // read the probe record, if a batch is sent (shared.go)
 }
 
 // dueUpkeep returns the upkeep for a batch that is built now.
@@ -70,7 +72,7 @@ func (p *Pipeline) dueUpkeep(w *trust.Wants, now clock.Moment) upkeep {
 	testsPace := p.slow && p.paceTestAt == 0 && !p.isVoterClosing
 	hasCallers := len(p.queue) > 0
 	purge := !p.isVoterClosing && p.isPurgeDue(now, hasCallers)
-	return upkeep{purge: purge, seal: p.isSealDue(w, now), check: w.Check || testsPace || purge || p.released.checks}
+	return upkeep{purge: purge, seal: p.isSealDue(w, now), check: w.Check || testsPace || purge || p.released.checks, record: p.isReadDue(now)}
 }
 
 // nextUpkeepAt returns the monotonic time of the next deferred check, Seal call, inquiry round or purge, or false if there

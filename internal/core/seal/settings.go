@@ -28,6 +28,7 @@ type Settings struct {
 	TryKey    string // a key that never exists, so that a write can be tried without changing anything
 	LedgerKey string // "" except in cache mode
 	ListsKey  string // where clients record which list of nodes they use
+	ProbesKey string // the beginning of the key of each address's probe record
 }
 
 // NewSettings returns the settings of a first list, in which each of the named nodes has one vote.
@@ -35,7 +36,7 @@ func NewSettings(names []string, mode, prefix string, maxTTL time.Duration) Sett
 	s := Settings{
 		Mode: mode, N: len(names), MaxTTL: maxTTL, Quarantine: Quarantine(maxTTL), Names: names,
 		SealKey: backend.SealPrefix + prefix, QuarantineKey: backend.QuarantinePrefix + prefix, TermKey: backend.TermPrefix + prefix,
-		TryKey: backend.TryPrefix + prefix, ListsKey: backend.ListsPrefix + prefix,
+		TryKey: backend.TryPrefix + prefix, ListsKey: backend.ListsPrefix + prefix, ProbesKey: backend.ProbesPrefix + prefix,
 	}
 
 	switch mode {

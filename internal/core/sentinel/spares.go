@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 )
@@ -90,9 +91,21 @@ func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 	return conn, id == e.currentID
 }
 
+// crowdSpareDelay is the time over which the clients of a crowded server spread the dials of their spares.
+const crowdSpareDelay = 20 * time.Second
+
 // addSpare replaces a kept connection that was given away. It runs in the background, so that the first lock is not
 // delayed.
 func (e *endpoint) addSpare(id string, timeout time.Duration) {
+	// After a failover a whole fleet connects at once, and has no lease to save before the quarantine has ended.
+	if e.voter.Config().Patience.IsCrowded() {
+		select {
+		case <-clock.After(hedge.NewJitter().ShortenBy(crowdSpareDelay, crowdSpareDelay)):
+		case <-e.ctx.Done():
+			return
+		}
+	}
+
 	conn, r, err := e.identify(hedge.Patient(e.ctx), timeout)
 	if err != nil {
 		return // the next Ask keeps a connection again

@@ -132,10 +132,12 @@ func (a *address) endReturn() {
 	a.left = slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
 }
 
-// RecordProbe records that a probe has reached d, and reports whether the address led to another server before. The caller
-// must then drop its connection. A server that refuses writes replaces nobody, unless it was promoted in the place of
-// ours: it may have granted locks before.
-func (n *State) RecordProbe(d Destination, now clock.Instant) (moved bool) {
+// RecordProbe records that a probe that began at began has reached d, and reports whether the address led to another server
+// before. The caller must then drop its connection. A server that refuses writes replaces nobody, unless it was promoted in
+// the place of ours: it may have granted locks before.
+func (n *State) RecordProbe(d Destination, began, now clock.Instant) (moved bool) {
+	n.learnProbe(d.ID, began)
+
 	isSuccessor := d.Succeeds(n.address.granting) //mutant:MuteSuccessor false
 	if d.RefusesWrites && !isSuccessor {
 		return false

@@ -10,7 +10,7 @@
 //	other servers were asked               ReadPeers, EndQuery
 //
 // In return it gets a [Verdict] on each batch, by which [State.Answer] turns a reply into a vote. [Wants] are the actions
-// that the State asks for, and ClosingCheck and BeginSeal build their calls. [Status], [Survey] and the notices only
+// that the State asks for, and ClosingCheck, BeginSeal and BeginRecord build their calls. [Status], [Survey] and the notices only
 // describe. No other package can write the state, or the vote of an [Answer]. The answers to other calls, such as
 // renewals, have no vote: one that must not count gets an error.
 //
@@ -30,6 +30,7 @@
 //   - The origin is a key beside the seal that names the sealed process, and the cause of the quarantine.
 //   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of an address:
 //     a new connection, which shows where the address leads.
+//   - The probe record is a key in which the clients of an address take turns to probe, and share the result (shared.go).
 //   - An epoch is the number that orders a node's masters. The term is the epoch that is stored with a seal.
 //   - The lag is for how long a replaced master may still grant locks. The long quarantine includes it, and the short one
 //     does not.

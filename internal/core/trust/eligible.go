@@ -36,10 +36,12 @@ func (v *Verdict) Counts() bool { return v.ok }
 
 // Batch is a group of calls whose replies have come.
 type Batch struct {
-	Sent  clock.Instant
-	Check *backend.Reply // to the closing check; nil if the batch had none
+	Sent   clock.Instant
+	Check  *backend.Reply // to the closing check; nil if the batch had none
+	Record *backend.Reply // to the call of [State.BeginRecord]; nil if the batch had none
 
-	// IsUnprobed says that a Plain node had no recent probe when the batch was sent, and that none was overdue.
+	// IsUnprobed says that the batch was sent without a recent confirmation: ahead of its Record, or to a Plain node whose
+	// probe was not overdue.
 	IsUnprobed bool
 }
 
@@ -50,11 +52,19 @@ func (n *State) JudgeBatch(b Batch, now clock.Moment) (v Verdict) {
 	// a slow reply does not pass for a recent one.
 	n.seal.asked = b.Sent.Mono
 
+	isConfirmedByRecord := false
+	if b.Record != nil {
+		isConfirmedByRecord = n.readRecord(b.Record, b.Sent, now.Instant)
+	}
+
 	switch {
 	case n.rejection != nil: //mutant:UnfitVotes false
 		// The server was rejected, as by a connection check, for a reason that a closing check need not show.
 		v = Verdict{vote: failVote(n.rejection), err: n.rejection}
-	case b.IsUnprobed && n.isProbed(): //mutant:LearntLate false
+	case b.IsUnprobed && b.Record != nil && !isConfirmedByRecord:
+		// Only its own record counts for such a batch. Any other confirmation since then may be that of a successor.
+		v = Verdict{vote: vote.Failed, err: errUnconfirmedEndpoint, IsProvisional: true}
+	case b.IsUnprobed && b.Record == nil && n.isProbed(): //mutant:LearntLate false
 		// The server has turned out to have a replica, so its address may have moved before this batch was sent.
 		v = Verdict{vote: vote.Failed, err: errUnprobed}
 		v.IsProvisional = true
@@ -103,7 +113,9 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s Verdict, read 
 		err := n.keys().Explain(r.Err)
 		return Verdict{vote: failVote(err), err: err, EndsConn: diag.DropsConn(r.Err)}, false
 	case n.isUnconfirmed(now.Instant):
-		return Verdict{vote: vote.Failed, err: n.whyUnconfirmed(), EndsConn: true}, false
+		// A stall outlasts the confirmations of a whole fleet. The record renews them without a new connection for each.
+		awaitsRecord := n.Sharing().HasCompany
+		return Verdict{vote: vote.Failed, err: n.whyUnconfirmed(), EndsConn: !awaitsRecord, IsProvisional: awaitsRecord}, false
 	case n.watched.excludes(n.runID()): //mutant:ConnectedStays,KeptPipelines false // the sentinels showed none at the connection check
 		// The master's address has led to another process than the one whose run_id the sentinels show (watched.go).
 		return Verdict{vote: vote.Failed, err: n.watched.otherProcessError(n.runID()), EndsConn: true}, false

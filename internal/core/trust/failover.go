@@ -10,7 +10,7 @@ import (
 
 // This file takes the vote from a master that may have been replaced. Its answers count only for ConfirmationTTL after a
 // lookup began that showed it as the master. That confirmation comes from a majority of the sentinels, a majority of a
-// Cluster's masters (owner.go), or a new connection to an endpoint.
+// Cluster's masters (owner.go), or a new connection to an endpoint, which may be another client's (shared.go).
 //
 // The lock assumes that no lookup confirms an old master if it begins more than ConfirmationTTL after the successor was
 // first confirmed (A5 in docs/assumptions.md). Two majorities share a member, which gives that for sentinels and Clusters. An
@@ -56,6 +56,10 @@ func (n *State) recordConfirmation(l Lookup) {
 // EndLookup records that a lookup which the transport began for a confirmation has ended with err. A result has been
 // recorded before, as by [State.ConfirmMaster] or [State.RecordProbe].
 func (n *State) EndLookup(l Lookup, err error) {
+	if err != nil {
+		n.learnProbe("", l.Began)
+	}
+
 	if n.config.Kind == Plain {
 		n.endProbe(l, err)
 		return
@@ -77,6 +81,7 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, l Lookup) {
 	defer n.recordConfirmation(l) // deferred, since the code below needs the previous confirmedAt
 
 	if n.config.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
+		n.learnProbe(m.Addr, l.Began)
 		n.term.known = true
 		n.term.age = clock.Longest
 		n.term.reportedAge = clock.Longest

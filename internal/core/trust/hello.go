@@ -37,6 +37,9 @@ func (n *State) ReadGreeting(h Hello, dialled clock.Instant, now clock.Moment) e
 
 	n.beginConnection()
 	n.recordDial(dialled)
+	if n.config.Kind == Plain {
+		n.learnProbe(h.Reply.Facts.RunID, dialled) // its new connection is a probe
+	}
 	n.learnHello(h, now)
 	return nil
 }
@@ -66,6 +69,7 @@ func (n *State) AdoptGreeting(r *backend.Reply, sent, answered clock.Instant) (h
 func (n *State) beginConnection() {
 	n.rejection = nil
 	n.seal.passed = false // the seal is evaluated again on every connection
+	n.shared = shared{probedID: n.shared.probedID}
 }
 
 // ReadHello records a later check of the connection, and returns why the server cannot vote, or nil. After an error no

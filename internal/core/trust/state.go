@@ -71,6 +71,7 @@ type State struct {
 	naming       naming        // for a Sentinel group
 	watched      watched       // for a Sentinel group
 	address      address       // for a Plain node
+	shared       shared        // for an endpoint or a Plain node
 	predecessors predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master
 }
