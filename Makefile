@@ -148,7 +148,7 @@ bench-crash: redis ## the time without a grant after a server's crash: a minute
 	go -C bench run . -crash $(BENCHFLAGS)
 
 .PHONY: bench-fleet
-bench-fleet: redis ## hundreds of Lockers on TLS servers through a stall and a failover, beside redsync: eight minutes
+bench-fleet: redis ## hundreds of Lockers on TLS servers through a stall and a failover, beside redsync: ten minutes
 	go -C bench run . -fleet $(BENCHFLAGS)
 
 .PHONY: cover

@@ -23,21 +23,28 @@ const (
 
 // fleetPlan is how much "bench -fleet" measures. Its times are whole seconds.
 type fleetPlan struct {
-	processes int // 0 is the size in fleetSizes
+	processes int // 0 is each cell's usualSize
 	keyBits   int // 0 is without TLS
 	ramp      int // in which the processes start; even, so that a Locker's probes, 2 s apart, are spread evenly
 	settle    int // normal seconds before the healthy figures are taken
 	healthy   int // in which they are taken
+	long      int // replaces healthy for a large fleet in largeScenario
 	steady    int // normal seconds that end a cell
 	limit     int // after which a cell gives up, beyond the quarantine
 }
 
 func newFleetPlan() fleetPlan {
-	return fleetPlan{keyBits: leastRSABits, ramp: 4, settle: 2, healthy: 6, steady: 5, limit: 40}
+	return fleetPlan{keyBits: leastRSABits, ramp: 4, settle: 2, healthy: 6, long: 60, steady: 5, limit: 40}
 }
 
 // fleetSizes are the processes on each kind of deployment. While healthy, they and their servers fit two cores.
 var fleetSizes = map[kind]int{kindEndpoint: 800, kindSentinel: 800, kindCluster: 400}
+
+// One scenario has a larger fleet, and shows what that fleet costs a healthy master.
+const (
+	largeScenario = "endpoint/stall"
+	largeSize     = 1600
+)
 
 // event is what happens to a master.
 type event struct {
@@ -65,13 +72,26 @@ func (c *fleetCell) scenario() string { return string(c.kind) + "/" + c.event.na
 
 func (c *fleetCell) id() string { return c.scenario() + "/" + c.impl }
 
+// usualSize returns the cell's processes without -lockers.
+func (c *fleetCell) usualSize() int {
+	if c.scenario() == largeScenario {
+		return largeSize
+	}
+	return fleetSizes[c.kind]
+}
+
 // fleetCells returns the cells whose ids match only, in the order of the table.
 func (p *plan) fleetCells(only *regexp.Regexp) (cells []*fleetCell) {
 	for _, k := range []kind{kindEndpoint, kindSentinel, kindCluster} {
 		for _, e := range []event{stall, failover} {
 			for _, impl := range []string{nameRedlock, nameRedsync} {
 				c := &fleetCell{fleetPlan: p.fleet, kind: k, event: e, impl: impl, figures: make(map[fleetMetric]*figure)}
-				c.processes = cmp.Or(c.processes, fleetSizes[k])
+				c.processes = cmp.Or(c.processes, c.usualSize())
+				// A large fleet's probes may be rare, so a few seconds could miss them. A trial with fewer -lockers stays short.
+				if c.scenario() == largeScenario && c.processes >= largeSize {
+					c.healthy = c.long
+				}
+
 				if only.MatchString(c.id()) && slices.Contains(p.network.impls, impl) {
 					cells = append(cells, c)
 				}
@@ -188,17 +208,31 @@ func (c *fleetCell) measureHealth(ctx context.Context, s *site, f *fleet, first 
 	c.set(fleetOwnCPU, 100*cpuUsed.Seconds()/seconds)
 
 	f.awaitCounts(ctx, end)
-	grants := total(f.grants.between(first, end)) / seconds
-	c.set(fleetGrants, grants)
+	c.set(fleetHealthySeconds, seconds)
 	c.set(fleetDials, total(f.dataDials.between(first, end))/seconds)
 	c.set(fleetSentinelDials, total(f.sentinelDials.between(first, end))/seconds)
 	c.set(fleetPingP50, f.pingMillis(first, end, 0.5))
 	c.set(fleetPingP99, f.pingMillis(first, end, 0.99))
+	return c.judgeHealth(f, first, end)
+}
 
-	if grants < normalShare*float64(c.processes) {
-		return f.explain(fmt.Sprintf("only %.0f of %d calls a second succeed before the event: use an idle machine, or fewer -lockers", grants, c.processes))
+// judgeHealth sets how many calls succeeded in the seconds from first to below end. If too few did, it returns an error,
+// and adds that error to the fleet's costs: a fleet that gets no locks may well be cheap.
+func (c *fleetCell) judgeHealth(f *fleet, first, end int) error {
+	grants := f.grants.between(first, end)
+	rate := total(grants) / float64(end-first)
+	missed := percentMissed(grants, c.processes)
+	c.set(fleetGrants, rate)
+	c.set(fleetMissedGrants, missed)
+	c.set(fleetMissedPings, percentMissed(f.pongs.between(first, end), pingsPerSecond))
+	if missed <= mostMissed {
+		return nil
 	}
-	return nil
+
+	err := f.explain(fmt.Sprintf("only %.0f of %d calls a second succeed before the event: use an idle machine, or fewer -lockers", rate, c.processes))
+	c.figures[fleetDials].Error = err.Error()
+	c.figures[fleetMasterCPU].Error = err.Error()
+	return err
 }
 
 // measureEvent strikes at the second struck, and watches the recovery. It returns the first second that it has not watched.

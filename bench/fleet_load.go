@@ -18,6 +18,9 @@ const (
 	pingsPerSecond = 20
 )
 
+// mostMissed is the percentage of a healthy fleet's calls that may fail or be late.
+const mostMissed = 100 * (1 - normalShare)
+
 // tally counts by the second of a fleet's run. It is safe for concurrent use.
 type tally struct {
 	mu     sync.Mutex
@@ -48,6 +51,12 @@ func total(counts []int) (sum float64) {
 		sum += float64(count)
 	}
 	return sum
+}
+
+// percentMissed returns the percentage of calls that failed or were late. In each second, due calls were due.
+func percentMissed(successes []int, due int) float64 {
+	all := float64(due * len(successes))
+	return 100 * (all - total(successes)) / all
 }
 
 // untilNormal returns the number of seconds after which all that follow are normal. In each of them, due calls were due.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"regexp"
@@ -29,9 +30,12 @@ func TestFleet(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	counted := []string{fleetGrants.about, fleetDials.about, fleetMasterClients.about, fleetPingP50.about, fleetDialsEach.about}
+	counted := []string{fleetGrants.about, fleetDials.about, fleetMasterClients.about, fleetPingP50.about, fleetDialsEach.about, fleetHealthySeconds.about}
 	for _, r := range report.Rows {
 		f := r.Figures[nameRedlock]
+		if r.Metric == fleetCPURatio.about { // needs redsync's cell
+			continue
+		}
 		if f.Error != "" {
 			t.Errorf("%s: %s", r.Metric, f.Error)
 		} else if slices.Contains(counted, r.Metric) && *f.Value <= 0 {
@@ -87,27 +91,123 @@ func TestFleetRecoveryIsTheLastSecondThatWasNotNormal(t *testing.T) {
 	}
 }
 
-// The target for a fleet's recovery is reached at 15 s and missed from 16 s on. A small fleet gets no verdict.
+// Only a large fleet in the endpoint's stall is measured for a minute, and both libraries are measured alike.
+func TestFleetSizes(t *testing.T) {
+	for name, c := range map[string]struct {
+		scenario                    string
+		lockers, processes, healthy int
+	}{
+		"the endpoint's stall":    {scenario: "endpoint/stall", processes: 1600, healthy: 60},
+		"the endpoint's failover": {scenario: "endpoint/failover", processes: 800, healthy: 6},
+		"Sentinel":                {scenario: "Sentinel/stall", processes: 800, healthy: 6},
+		"a Cluster":               {scenario: "Cluster/stall", processes: 400, healthy: 6},
+		"fewer lockers":           {scenario: "endpoint/stall", lockers: 20, processes: 20, healthy: 6},
+		"more lockers":            {scenario: "endpoint/stall", lockers: 3200, processes: 3200, healthy: 60},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := tiny()
+			p.fleet.processes = c.lockers
+
+			cells := p.fleetCells(regexp.MustCompile(c.scenario))
+
+			if len(cells) != 2 {
+				t.Fatalf("%d cells", len(cells))
+			}
+			for _, cell := range cells {
+				if cell.processes != c.processes || cell.healthy != c.healthy {
+					t.Errorf("%s: %d processes, healthy for %d s", cell.id(), cell.processes, cell.healthy)
+				}
+			}
+		})
+	}
+}
+
+// fleetVerdict returns the verdict of a row. The cells are those of one scenario.
+func fleetVerdict(p *plan, cells []*fleetCell, m fleetMetric) string {
+	rows := p.fleetReport(cells, time.Now()).Rows
+	return rows[slices.IndexFunc(rows, func(r *row) bool { return r.Metric == m.about })].verdict()
+}
+
+// The target for a fleet's recovery is reached at its bound and missed a second later. A small fleet gets no verdict.
 func TestFleetTarget(t *testing.T) {
 	for name, c := range map[string]struct {
+		event              event
+		metric             fleetMetric
 		processes, seconds int
 		want               string
 	}{
-		"in time":       {seconds: 15, want: "yes"},
-		"too late":      {seconds: 16, want: "no"},
-		"never":         {seconds: 41, want: "no"},
-		"a small fleet": {processes: 50, seconds: 1},
+		"locks in time":             {event: stall, metric: fleetLocksBack, seconds: 5, want: "yes"},
+		"locks too late":            {event: stall, metric: fleetLocksBack, seconds: 6, want: "no"},
+		"never":                     {event: stall, metric: fleetLocksBack, seconds: 41, want: "no"},
+		"PING in time":              {event: stall, metric: fleetPingBack, seconds: 5, want: "yes"},
+		"PING too late":             {event: stall, metric: fleetPingBack, seconds: 6, want: "no"},
+		"a small fleet":             {event: stall, metric: fleetLocksBack, processes: 800, seconds: 1},
+		"failover: PING in time":    {event: failover, metric: fleetPingBack, seconds: 15, want: "yes"},
+		"failover: PING too late":   {event: failover, metric: fleetPingBack, seconds: 16, want: "no"},
+		"failover: locks have none": {event: failover, metric: fleetLocksBack, seconds: 30},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := tiny()
 			p.fleet.processes = c.processes
-			cells := p.fleetCells(regexp.MustCompile("endpoint/stall/redlock"))
-			cells[0].setRecovery(fleetLocksBack, c.seconds, p.fleet.limit, context.DeadlineExceeded)
+			cells := p.fleetCells(regexp.MustCompile("endpoint/" + c.event.name + "/redlock"))
+			cells[0].setRecovery(c.metric, c.seconds, p.fleet.limit, context.DeadlineExceeded)
 
-			rows := p.fleetReport(cells, time.Now()).Rows
-			i := slices.IndexFunc(rows, func(r *row) bool { return r.Metric == fleetLocksBack.about })
-			if got := rows[i].verdict(); got != c.want {
+			if got := fleetVerdict(&p, cells, c.metric); got != c.want {
 				t.Errorf("reached: %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// Each healthy target is reached at its bound and missed beyond it. The costs of a fleet that is not healthy reach none.
+func TestFleetHealthyTargets(t *testing.T) {
+	// second is what a cell measured. A nil *second is a cell that could not be played.
+	type second struct {
+		grants, pongs int
+		dials, cpu    float64
+	}
+	const grants, pongs = 1520, 19 // 95 % of those that are due
+	atBounds := &second{grants, pongs, 100, 30}
+	peer := &second{grants, pongs, 0, 20}
+	metrics := [...]fleetMetric{fleetMissedGrants, fleetMissedPings, fleetDials, fleetCPURatio}
+
+	for name, c := range map[string]struct {
+		run          string
+		ours, theirs *second
+		want         [len(metrics)]string
+	}{
+		"at the bounds":          {ours: atBounds, theirs: peer, want: [...]string{"yes", "yes", "yes", "yes"}},
+		"too few grants":         {ours: &second{grants - 1, pongs, 0, 1}, theirs: peer, want: [...]string{"no", "yes", "no", "no"}},
+		"too few PINGs":          {ours: &second{grants, pongs - 1, 100, 30}, theirs: peer, want: [...]string{"yes", "no", "yes", "yes"}},
+		"too many connections":   {ours: &second{grants, pongs, 101, 30}, theirs: peer, want: [...]string{"yes", "yes", "no", "yes"}},
+		"too much CPU":           {ours: &second{grants, pongs, 100, 31}, theirs: peer, want: [...]string{"yes", "yes", "yes", "no"}},
+		"not played":             {theirs: peer, want: [...]string{"no", "no", "no", "no"}},
+		"redsync is not healthy": {ours: atBounds, theirs: &second{cpu: 100}, want: [...]string{"yes", "yes", "yes", "no"}},
+		"redsync is not played":  {ours: atBounds, want: [...]string{"yes", "yes", "yes", "no"}},
+		"redsync takes no CPU":   {ours: &second{grants, pongs, 0, 0}, theirs: &second{grants, pongs, 0, 0}, want: [...]string{"yes", "yes", "yes", "no"}},
+		"redsync is left out":    {run: "endpoint/stall/redlock", ours: atBounds, want: [...]string{"yes", "yes", "yes", ""}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := tiny()
+			cells := p.fleetCells(regexp.MustCompile(cmp.Or(c.run, "endpoint/stall")))
+			for i, s := range []*second{c.ours, c.theirs} {
+				if s == nil {
+					continue
+				}
+				f := newFleet(largeSize)
+				f.grants.counts = map[int]int{0: s.grants}
+				f.pongs.counts = map[int]int{0: s.pongs}
+				cells[i].set(fleetDials, s.dials)
+				cells[i].set(fleetMasterCPU, s.cpu)
+				if err := cells[i].judgeHealth(f, 0, 1); (err == nil) != (s.grants >= grants) {
+					t.Errorf("%d grants: %v", s.grants, err)
+				}
+			}
+
+			for i, m := range metrics {
+				if got := fleetVerdict(&p, cells, m); got != c.want[i] {
+					t.Errorf("%s: reached %q, want %q", m.about, got, c.want[i])
+				}
 			}
 		})
 	}
