@@ -56,11 +56,12 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger", "setback", "stranger"}
+var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "shared", "slot", "ledger", "setback", "stranger"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
 var guardScopes = map[string]map[string][]string{
 	"queue": queueGuards, "change": changeGuards, "failover": failoverGuards, "confirm": confirmGuards, "ledger": ledgerGuards,
+	"shared": sharedGuards,
 }
 
 var (

@@ -46,9 +46,9 @@ func selectChecks(long bool, only string) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, confirmChecks, ledgerChecks, guards)
+	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, confirmChecks, sharedChecks, ledgerChecks, guards)
 	if long {
-		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks, longConfirmChecks)
+		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks, longConfirmChecks, longSharedChecks)
 	}
 	checks = slices.DeleteFunc(checks, func(c check) bool { return !strings.Contains(c.model+".pml "+c.scope, only) })
 	if len(checks) == 0 {

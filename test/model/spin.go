@@ -76,7 +76,7 @@ func (c *check) flags() (compiler, verifier []string) {
 	switch {
 	case c.model == "change", c.model == "ledger", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
 		optimize, table = "-O0", "-w20"
-	case c.model == "confirm", c.model == "slot", c.model == "long", c.model == "refill":
+	case c.model == "confirm", c.model == "shared", c.model == "slot", c.model == "long", c.model == "refill":
 		optimize, table = "-O0", "-w22"
 	case c.breaks, c.model == "failover":
 		optimize = "-O0" // most of these end before an optimizer would
