@@ -16,7 +16,7 @@ reached = tonumber(reached)
 -- A replica or a snapshot has the record of another process. And once the clock has been set back, a turn of the past
 -- would pass for one that is taken after this call. A new series voids all earlier turns.
 local isOurs = process == ARGV[1] --mutant:AnyonesProbe process ~= nil
-local isSetBack = isOurs and turn > now --mutant:FutureProbe false
+local isSetBack = isOurs and math.max(turn, reached) > now --mutant:FutureProbe false
 if not isOurs or isSetBack then
   series = string.format('%.0f', now)
   turn = 0
@@ -32,6 +32,7 @@ local before = turn
 local getsTurn = ARGV[3] ~= '' and now - turn >= ARGV[3] * 1000
 if getsTurn then
   turn = now
+  --mutant:UnprobedTurn reached = now
 end
 
 local record = string.format('p1|%s|%.0f|%.0f|%s', series, turn, reached, ARGV[1])
