@@ -298,6 +298,19 @@ var mutantCases = []mutantCase{
 	{m: "AgeOfAddress", hazard: "H12", name: "a process that has taken an address has its age", scenario: scenarioSealedByARelease},
 	{m: "RenewsByAddress", hazard: "H12", name: "a renewal counts on a copy since its address was named long ago", scenario: scenarioRenewalOnACopy},
 	{m: "RenewsByHand", hazard: "H12", name: "a renewal counts on a promoted process that has just taken the address", scenario: scenarioRenewalOnAPromotedTwin},
+	{m: "UnprobedTurn", hazard: "H12", name: "shared probes: a turn counts without its report", scenario: scenarioProberDies},
+	{m: "LateReport", hazard: "H12", name: "shared probes: a probe is dated by its report", scenario: scenarioLateReport},
+	{m: "AnyonesProbe", hazard: "H12", name: "shared probes: the record of another process counts", scenario: scenarioHeirsRecord},
+	{m: "FutureProbe", hazard: "H12", name: "shared probes: a record outlasts a clock that is set back", scenario: scenarioProbeInTheFuture},
+	{m: "VoidTurn", hazard: "H12", name: "shared probes: a turn of an earlier series is reported", scenario: scenarioVoidTurn},
+	{m: "AnySeries", hazard: "H12", name: "shared probes: a read of one series dates the turns of another", scenario: scenarioRestoredRecord},
+	{m: "ProbeByAge", hazard: "H12", name: "shared probes: a probe is as old as the server says", scenario: scenarioSetBackToProbe},
+	{m: "ProbeByAnchor", hazard: "H12", name: "shared probes: a probe is dated only by the read before it", scenario: scenarioJumpBeforeProbe},
+	{m: "AnyAddress", hazard: "H12", name: "shared probes: all addresses of a server have one record", scenario: scenarioOtherAddress},
+	{m: "OverruledProbe", hazard: "H12", name: "shared probes: the record counts after the client's own probe has failed", scenario: scenarioOwnProbeFails},
+	{m: "NeverOwnProbe", hazard: "H12", name: "shared probes: a client that gets no turn never probes", scenario: scenarioStaleName},
+	{m: "EarlyProbe", hazard: "H12", name: "shared probes: a probe counts for a turn that was taken after it began", scenario: scenarioProbeBeforeTurn},
+	{m: "AheadOfRecord", hazard: "H12", name: "shared probes: an acquire that went ahead of the record counts under any confirmation", scenario: scenarioMoveFoundMeanwhile},
 	{m: "UnconfirmedTTL", name: "a lease without renewal does not wait for its long TTL", scenario: scenarioUnconfirmedTTL},
 	{m: "UnlockAtQuorum", name: "the Unlock of a long mutex returns at its quorum", scenario: scenarioUnlockAndExit},
 	{m: "ExitOwing", name: "Shutdown does not wait for long deletes", scenario: scenarioExitInOutage},
@@ -353,6 +366,7 @@ var mutantCases = []mutantCase{
 
 // moreStories are further situations in which a guard of mutantCases is needed.
 var moreStories = []mutantCase{
+	{m: "AnyAddress", hazard: "H12", name: "shared probes: the probe of an undeclared address confirms an endpoint", scenario: scenarioUndeclaredProber},
 	{m: "KeptPipelines", hazard: "H12", name: "the connection to a process that the sentinels do not watch is kept", scenario: scenarioNameMovesAfterFailover},
 	{m: "RecurringDebt", name: "the long release of a value that recurs is sent again after a restart", scenario: scenarioRecurringAfterRestart},
 	{m: "OldMaster", name: "a master is cut off with a client, and replaced by force", scenario: scenarioForcedFailover},

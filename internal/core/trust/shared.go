@@ -81,10 +81,10 @@ func (n *State) mayShare() bool {
 // an undeclared address passes despite a silent replica, so it cannot stand for an endpoint's.
 func (n *State) recordKey() string {
 	kind := "address"
-	if n.config.Kind == Endpoint { //mutant:LaxProbe false
+	if n.config.Kind == Endpoint {
 		kind = "endpoint"
 	}
-	return n.settings.ProbesKey + kind + "@" + n.config.Name //mutant:AnyAddress n.settings.ProbesKey + kind
+	return n.settings.ProbesKey + kind + "@" + n.config.Name //mutant:AnyAddress n.settings.ProbesKey
 }
 
 // BeginRecord returns the call that reads the probe record. It also reports a turn that has succeeded, or else asks for a turn
@@ -192,7 +192,7 @@ func (n *State) learnProbe(id string, began clock.Instant) {
 		return
 	}
 
-	if id != n.runID() { //mutant:FailedProbeShared false
+	if id != n.runID() {
 		s.turn = turn{}
 		return
 	}
