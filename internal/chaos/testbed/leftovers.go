@@ -74,6 +74,8 @@ func (tb *Testbed) leftover(ctx context.Context, c *redis.Client, key string) (l
 		return l, true, nil // the key has expired since the scan
 	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
 		return l, true, nil // the clients' node lists, which a node remembers for a while
+	case strings.HasPrefix(bare, backend.ProbesPrefix) && l.TTL > 0 && l.TTL <= time.Minute:
+		return l, true, nil // the probe record, which outlasts the last probe
 	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // the queue entry or reservation of a waiter that was killed
 	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix), strings.HasPrefix(bare, backend.LedgerPrefix):

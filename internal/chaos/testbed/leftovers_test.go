@@ -43,6 +43,19 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.True(t, isHarmless)
 }
 
+func TestAProbeRecordThatExpiresIsNoLeftover(t *testing.T) {
+	admin := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
+	const key = backend.ProbesPrefix + "lock:endpoint@redis+endpoint://cache:6379"
+	require.True(t, IsInternalKey(key))
+
+	for ttl, want := range map[time.Duration]bool{time.Minute: true, 0: false} {
+		require.NoError(t, admin.Set(t.Context(), key, "p1|1|2|2|id", ttl).Err())
+		_, isHarmless, err := (&Testbed{Prefix: "lock:"}).leftover(t.Context(), admin, key)
+		require.NoError(t, err)
+		require.Equal(t, want, isHarmless, "TTL %v", ttl)
+	}
+}
+
 func TestAKeyInAnotherMastersSlotIsNoLeftover(t *testing.T) {
 	cluster, _ := startUserCluster(t, 2)
 	const key = "lock:x"
