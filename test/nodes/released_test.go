@@ -50,9 +50,9 @@ func startClient(t *testing.T, program, name string, servers []*redis.Client) *c
 }
 
 // startClientOf writes scheme before each server's address.
-func startClientOf(t *testing.T, program, name, scheme string, servers []*redis.Client) *clientProcess {
+func startClientOf(t *testing.T, program, name, scheme string, servers []*redis.Client, flags ...string) *clientProcess {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program)
+	cmd := exec.CommandContext(t.Context(), program, flags...)
 	for _, s := range servers {
 		cmd.Args = append(cmd.Args, scheme+s.Options().Addr)
 	}

@@ -7,6 +7,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"log/slog"
@@ -34,15 +35,22 @@ var options = map[string]redlock.LockOption{
 }
 
 func main() {
-	nodes, err := redlock.ParseNodes(os.Args[1:]...)
+	maxTTL := flag.Duration("max-ttl", 0, "the max TTL and the TTL, in place of the defaults")
+	flag.Parse()
+	opts := []redlock.Option{redlock.WithNodeTimeout(2 * time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
+	if *maxTTL != 0 {
+		opts = append(opts, redlock.WithMaxTTL(*maxTTL), redlock.WithTTL(*maxTTL))
+	}
+
+	nodes, err := redlock.ParseNodes(flag.Args()...)
 	if err != nil {
 		log.Fatal(err)
 	}
-	l, err := redlock.New(nodes, redlock.WithNodeTimeout(2*time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	l, err := redlock.New(nodes, opts...)
 	if err != nil {
 		log.Fatal(err)
 	}
-	c := &client{locker: l, leases: map[string]*redlock.Lease{}, witness: redis.NewClient(&redis.Options{Addr: os.Args[1], ReadTimeout: time.Minute, MaxRetries: -1})}
+	c := &client{locker: l, leases: map[string]*redlock.Lease{}, witness: redis.NewClient(&redis.Options{Addr: flag.Arg(0), ReadTimeout: time.Minute, MaxRetries: -1})}
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		words := strings.Fields(in.Text())
 		result, err := c.do(context.Background(), words[0], words[1], words[2:])
