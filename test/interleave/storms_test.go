@@ -135,6 +135,15 @@ var failovers = []storm{
 	{"endpoint-back", "longtickets", nil},
 	{"endpoint-back", "redsync", []mutant.Mutant{"LedBack"}},
 
+	{"shared-endpoint-cut", "locks", []mutant.Mutant{"LateReport", "ProbeByAge"}},
+	{"shared-endpoint-cut", "multi", nil},
+	{"shared-endpoint-planned", "readers", nil},
+	{"shared-endpoint-back", "locks", nil},
+	{"shared-endpoint-move", "enduring", nil},
+	{"shared-address-planned", "locks", nil},
+	{"shared-address-move", "locks", []mutant.Mutant{"LateReport"}},
+	{"shared-address-move", "enduring", nil},
+
 	{"cluster-cut", "locks", []mutant.Mutant{"OldMaster", "BucketSeal"}},
 	{"cluster-cut", "readers", nil},
 	{"cluster-cut", "multi", nil},

@@ -44,6 +44,8 @@ type Schedule struct {
 	Trace func(line string)
 	// Observer, when set, is called by [Observe].
 	Observer func(receiver any)
+	// Bracketer, when set, is called by [Bracket].
+	Bracketer func(receiver any) (end func())
 }
 
 // task is a goroutine that has stopped.
@@ -233,6 +235,14 @@ func (s *Schedule) Abandon() { s.over = true }
 
 // Stop is a place where the schedule may let others go on.
 func Stop() { park(nil) }
+
+// Bracket shows the Bracketer the receiver of a method that begins. The method calls end when it returns.
+func Bracket(receiver any) (end func()) {
+	if now == nil || now.Bracketer == nil {
+		return func() {}
+	}
+	return now.Bracketer(receiver)
+}
 
 // Observe shows the Observer the receiver of a method that is about to return. Package instrument chooses the methods.
 func Observe(receiver any) {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -115,6 +117,30 @@ func IsConfirmedBy(lease *redlock.Lease, i int) bool {
 func SetLag(v *node.Voter, lag time.Duration) {
 	*peek[time.Duration](v, "pipeline", "Lag") = lag
 	*peek[time.Duration](v, "pipeline", "trust", "config", "Lag") = lag
+}
+
+// ConfirmationOf returns the run_id of a node's server, and when its last confirmation began.
+func ConfirmationOf(n *trust.State) (runID string, began clock.Instant) {
+	return *peek[string](n, "server", "facts", "RunID"), *peek[clock.Instant](n, "confirmedAt")
+}
+
+// ConfirmedByRecord returns the run_id of the server of a Locker's first node, if its confirmation is another client's probe.
+// Otherwise it returns "".
+func ConfirmedByRecord(l *redlock.Locker) (runID string) {
+	v := NodesOf(l).Voters[0]
+	mu := peek[sync.Mutex](v, "mu")
+	mu.Lock()
+	defer mu.Unlock()
+
+	state := reflect.Indirect(privateField(v, "pipeline", "trust")).Addr().Interface().(*trust.State)
+	runID, began := ConfirmationOf(state)
+	ownBegan := max(peek[clock.Instant](v, "pipeline", "lookupBegan").Mono, peek[clock.Instant](v, "pipeline", "dialBegan").Mono)
+
+	// A probe is dated a little after the pipeline has asked for it. The margin also leaves out the client's own turn.
+	if !state.Sharing().HasCompany || began.Mono < ownBegan+node.ConfirmEvery/2 {
+		return ""
+	}
+	return runID
 }
 
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.

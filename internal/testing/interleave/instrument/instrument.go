@@ -29,6 +29,10 @@ var swapped = map[string]map[string]string{
 // test learns of every token that the lemma is about, and the library needs no hook.
 const observed = "recordBacking"
 
+// bracketed is the method that runs within interleave.Bracket. It alone lets another client's probe confirm a master, which
+// a test sees by comparing the receiver before and after.
+const bracketed = "readRecord"
+
 // overlayFile is the format of go build's -overlay flag.
 type overlayFile struct {
 	Replace map[string]string `json:"Replace"`

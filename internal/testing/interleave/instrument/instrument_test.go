@@ -61,6 +61,8 @@ func (s *s) f(done <-chan struct{}) int {
 }
 
 func (s *s) recordBacking() {}
+
+func (s *s) readRecord() {}
 `
 	instrumented, err := instrument(t, text)
 	require.NoError(t, err)
@@ -76,6 +78,7 @@ func (s *s) recordBacking() {}
 		"interleave.From(time.After(time.Until(interleave.Now()))); interleave.Select(true, case0) {",
 		"return interleave.Take(s.c)",
 		"recordBacking() { defer interleave.Observe(s);}",
+		"readRecord() { defer interleave.Bracket(s)();}",
 	} {
 		require.Contains(t, instrumented, want)
 	}

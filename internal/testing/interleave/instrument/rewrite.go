@@ -102,6 +102,9 @@ func (w *rewriter) edits(n ast.Node) (all []edit) {
 				put(f, "interleave.Close")
 			}
 		case *ast.FuncDecl:
+			if n.Recv != nil && n.Name.Name == bracketed {
+				all = append(all, edit{n.Body.Lbrace + 1, n.Body.Lbrace + 1, " defer interleave.Bracket(" + n.Recv.List[0].Names[0].Name + ")();"})
+			}
 			if n.Recv != nil && n.Name.Name == observed {
 				all = append(all, edit{n.Body.Lbrace + 1, n.Body.Lbrace + 1, " defer interleave.Observe(" + n.Recv.List[0].Names[0].Name + ");"})
 			}

@@ -76,6 +76,13 @@ var faultSets = map[string]faultSet{
 	"cluster-name":     failOver((*storm).addCluster, (*storm).misleadToOldMaster),
 	"cluster-slots":    failOver((*storm).addCluster, (*storm).moveSlots),
 
+	"shared-endpoint-cut":     shareProbes((*storm).addEndpoint, (*storm).isolateMaster),
+	"shared-endpoint-planned": shareProbes((*storm).addEndpoint, (*storm).switchTwice),
+	"shared-endpoint-back":    shareProbes((*storm).addEndpoint, (*storm).switchBack),
+	"shared-endpoint-move":    shareProbes((*storm).addEndpoint, (*storm).abandonMaster),
+	"shared-address-planned":  shareProbes((*storm).addAddress, (*storm).switchTwice),
+	"shared-address-move":     shareProbes((*storm).addAddress, (*storm).abandonMaster),
+
 	// These must fail: they test checkLemma, checkWokenInTime and awaitGrant.
 	"jump":     {inject: (*storm).stepOneClock},
 	"deaf":     {inject: (*storm).wait, punctual: true, deaf: true},

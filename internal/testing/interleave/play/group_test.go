@@ -29,6 +29,7 @@ const infoPeriod = 10 * time.Second
 type group struct {
 	s          *storm
 	isEndpoint bool
+	isPlain    bool          // the clients list the endpoint's address as a plain server
 	stopsAlone bool          // the master has min-replicas-to-write
 	cluster    *stormCluster // nil unless the group is a shard
 	servers    [2]*memnode.Node
@@ -77,6 +78,12 @@ func (s *storm) addEndpoint() {
 	s.group.isEndpoint = true
 }
 
+// addAddress is addEndpoint with clients that do not declare the address.
+func (s *storm) addAddress() {
+	s.addEndpoint()
+	s.group.isPlain = true
+}
+
 // addView returns the group as the nodes of a new process.
 func (g *group) addView(p *process) []redlock.Node {
 	v := &view{g: g, p: p, nameMoved: g.sentinels[0].followedName}
@@ -84,6 +91,8 @@ func (g *group) addView(p *process) []redlock.Node {
 	switch {
 	case g.cluster != nil:
 		return clusterView{v}.nodes()
+	case g.isPlain:
+		return []redlock.Node{redlock.NodeOver(endpoint{v})}
 	case g.isEndpoint:
 		return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "primary", Addrs: []string{"primary"}, Endpoint: endpoint{v}})}
 	}

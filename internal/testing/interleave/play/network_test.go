@@ -69,12 +69,13 @@ func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, e
 		interleave.Sleep(timeout)
 		return nil, errCut
 	}
+	began := time.Now()
 	interleave.Sleep(r.s.upTo(r.s.latency))
 	server, err := r.s.connect(ctx, cmp.Or(r.s.successors[r.n], r.n), timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &link{route: r, server: server, timeout: hedge.Limit(ctx, timeout), changed: make(chan struct{}, 1)}, nil
+	return &link{route: r, began: began, server: server, timeout: hedge.Limit(ctx, timeout), changed: make(chan struct{}, 1)}, nil
 }
 
 // connect returns a connection to a server, which answers at once.
@@ -116,6 +117,7 @@ func (l lossySubscription) Next() (string, error) {
 // link is a connection over a route. Like TCP it keeps the order of its batches, and delivers them after Close too.
 type link struct {
 	route       route
+	began       time.Time    // when its dial did
 	server      backend.Conn // answers at once
 	timeout     time.Duration
 	inTransit   []func() // what each message does when it reaches the node, oldest first
@@ -156,6 +158,7 @@ func (l *link) Send(calls []backend.Call) {
 		s.checkBrokenKeys()
 		s.checkStaysUnlocked()
 		s.observeCalls(l.route.n, calls)
+		s.observeProbe(l.began, calls, b)
 
 		if trip.losesAnswer {
 			return

@@ -83,6 +83,10 @@ type storm struct {
 	hasForgotten bool // pauseAfterVote has restarted node 0
 	masterGrants int  // leases whose key was on the group's master
 
+	probed            map[string]time.Time // by run_id: when the last probe began that the server has passed, see shared_test.go
+	recordsConfirming map[string]int       // by run_id: the reads of the probe record that have renewed a confirmation
+	delaysRecords     bool                 // delayRecord is at work
+
 	usualTerms  terms                                  // of most long leases, since only equal options allow a hand-over
 	confirmed   map[string]map[*memnode.Node]time.Time // when each node last ran an acquire or an extend of a token
 	unlocked    string                                 // the value that was unlocked behind its holder's back
@@ -97,6 +101,7 @@ func (w *world) playStorm(load workload, faults faultSet) {
 		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
 		freedValues: make(map[string]bool), everBacked: make(map[string]bool),
 		confirmed: make(map[string]map[*memnode.Node]time.Time),
+		probed:    make(map[string]time.Time), recordsConfirming: make(map[string]int),
 	}
 	s.latency = latencies[w.rand.IntN(len(latencies))]
 	w.storm, w.s.Observer = s, s.observeBacking
