@@ -71,6 +71,18 @@ func (s *addressStage) requireRecovery(d *pods.Deployment) {
 		require.NoError(s.t, n.Err, "a new client lacks a vote")
 	}
 	s.requireSameServers(s.old, fresh, "last", time.Now().Add(recoverWithin))
+
+	// A client of an undeclared address does not probe a new server that had no replica when it connected.
+	if s.shares && s.kind == endpointKind {
+		s.requireSharing(s.old)
+	}
+}
+
+// requireSharing waits until another client's probe confirms the server for c.
+func (s *addressStage) requireSharing(c *addressClient) {
+	const poll = 5 * time.Millisecond // a client that gets a turn with its read soon has a newer probe of its own
+	isSharing := func() bool { return locktest.ConfirmedByRecord(c.Locker) != "" }
+	require.Eventually(s.t, isSharing, tablePatience, poll, "no record has confirmed the server for the %s", c.name)
 }
 
 // lockOfEachBucket returns names that together use every bucket of a Cluster. On the other kinds all names are alike.

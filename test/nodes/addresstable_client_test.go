@@ -47,22 +47,25 @@ func newAddressClient(t *testing.T, name string, nodes []redlock.Node, opts ...r
 // startLoad acquires one free lock after another, and holds the contested locks whenever it can, until the test ends.
 // Nobody releases those, so two clients that lock on different servers are certain to overlap.
 func (c *addressClient) startLoad(t *testing.T, seen *tenures) {
+	c.repeat(t, c.callFree)
+	for i := range tableLocks {
+		c.repeat(t, func(ctx context.Context) error { return c.hold(ctx, fmt.Sprint("contested", i), seen) })
+	}
+}
+
+// repeat makes a call again and again in the background, until the test ends.
+func (c *addressClient) repeat(t *testing.T, call func(context.Context) error) {
 	var working sync.WaitGroup
 	t.Cleanup(working.Wait)
 
 	ctx := t.Context()
-	repeat := func(call func() error) {
+	working.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(loadStep) {
-			if err := call(); err != nil && !errors.Is(err, redlock.ErrHeld) {
+			if err := call(ctx); err != nil && !errors.Is(err, redlock.ErrHeld) {
 				c.lastFailure.Store(&err)
 			}
 		}
-	}
-
-	working.Go(func() { repeat(func() error { return c.callFree(ctx) }) })
-	for i := range tableLocks {
-		working.Go(func() { repeat(func() error { return c.hold(ctx, fmt.Sprint("contested", i), seen) }) })
-	}
+	})
 }
 
 func (c *addressClient) callFree(ctx context.Context) error {

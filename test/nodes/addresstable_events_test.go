@@ -209,6 +209,20 @@ func moveNameToCopy(s *addressStage) {
 	s.requireRecovery(ours)
 }
 
+// The old master runs on with its connections, and has no replica that could be silent.
+func moveNameToReplica(s *addressStage) {
+	ours := s.deploy("ours", oneMaster)
+	s.startOldClient(s.pointServiceAt(ours))
+
+	old, heir := ours.Pods[0], ours.Pods[1]
+	heir.Tell("replicaof", "no", "one")
+	s.Point(s.hosts[0], heir.IP)
+	s.watchBothClients()
+
+	old.Stop()
+	s.requireRecovery(&pods.Deployment{Settle: func() { heir.Tell("ping") }})
+}
+
 func moveNameToNewDeployment(s *addressStage) {
 	ours, next := s.deploy("ours", threeMasters), s.deploy("next", higherEpochs)
 	s.startOldClient(s.pointServiceAt(ours))

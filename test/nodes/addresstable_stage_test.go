@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"fmt"
 	"net"
 	"net/url"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/pods"
 )
 
@@ -18,14 +20,18 @@ import (
 type nodeKind string
 
 const (
-	plainKind    nodeKind = "plain"
-	endpointKind nodeKind = "Endpoint"
-	sentinelKind nodeKind = "Sentinel"
-	clusterKind  nodeKind = "Cluster"
+	plainKind      nodeKind = "plain"
+	replicatedKind nodeKind = "plain with a replica" // an endpoint's servers, at an address that is not declared
+	endpointKind   nodeKind = "Endpoint"
+	sentinelKind   nodeKind = "Sentinel"
+	clusterKind    nodeKind = "Cluster"
 )
 
 // learnsAddresses reports whether a client finds more servers than it is given.
 func (k nodeKind) learnsAddresses() bool { return k == sentinelKind || k == clusterKind }
+
+// isPrimary reports whether a client is given the address of a master that has a replica.
+func (k nodeKind) isPrimary() bool { return k == endpointKind || k == replicatedKind }
 
 // The shapes of deployments. Plain servers take only their number from it. An endpoint or a Sentinel group has one shape.
 var (
@@ -51,6 +57,9 @@ func newAddressStage(t *testing.T, cell addressCell, transport cellTransport) *a
 	if transport == withTLS {
 		s.UseTLS()
 	}
+	if cell.shares {
+		s.IdleConnections = trust.ShareFrom
+	}
 	return s
 }
 
@@ -58,7 +67,7 @@ func (s *addressStage) deploy(app string, shape pods.ClusterShape) *pods.Deploym
 	switch s.kind {
 	case plainKind:
 		return s.StartServers(app, shape.Masters)
-	case endpointKind:
+	case endpointKind, replicatedKind:
 		return s.StartPrimary(app)
 	case sentinelKind:
 		return s.StartGroup(app)
@@ -72,7 +81,7 @@ func (s *addressStage) allNames(d *pods.Deployment) (names []string) {
 	for _, p := range d.Pods {
 		names = append(names, p.Name)
 	}
-	if s.kind == endpointKind {
+	if s.kind.isPrimary() {
 		return names[:1] // not the replica
 	}
 	return names
@@ -105,7 +114,7 @@ func (s *addressStage) nodesAt(hosts []string) []redlock.Node {
 
 	var urls []string
 	switch s.kind {
-	case plainKind:
+	case plainKind, replicatedKind:
 		for _, host := range hosts {
 			urls = append(urls, scheme+"://"+net.JoinHostPort(host, pods.ServerPort)+query)
 		}
@@ -137,6 +146,20 @@ func (s *addressStage) startOldClient(hosts []string) {
 	s.old = newAddressClient(s.t, "old client", s.nodesAt(hosts))
 	s.old.startLoad(s.t, s.seen)
 	s.seen.await(s.t, s.old.name, tableLocks, time.Time{})
+
+	if s.shares {
+		s.startBystanders()
+		s.requireSharing(s.old)
+	}
+}
+
+// startBystanders starts clients that acquire only free locks. Their probes could keep the old client with an old server.
+func (s *addressStage) startBystanders() {
+	const count = 6
+	for i := range count {
+		c := newAddressClient(s.t, fmt.Sprint("bystander ", i), s.nodesAt(s.hosts))
+		c.repeat(s.t, c.callFree)
+	}
 }
 
 // startRival starts a client that knows only where the names lead now.

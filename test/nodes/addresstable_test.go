@@ -20,6 +20,7 @@ type addressCell struct {
 	kind    nodeKind
 	open    string // why two holders are possible until all is right again; "" if they are not
 	warning string // a part of what the old client logs, together with a report of OtherServers
+	shares  bool   // the servers have so many connections that the clients share their probes
 	sample  bool   // the gate plays it, without TLS
 }
 
@@ -43,6 +44,8 @@ var addressTable = []struct {
 	{"a name moves while calls fail", moveNameWhileCallsFail, []addressCell{
 		{kind: plainKind},
 		{kind: endpointKind},
+		{kind: endpointKind, shares: true},
+		{kind: replicatedKind, shares: true},
 		{kind: sentinelKind, warning: warnsOfDeployment},
 		{kind: clusterKind, warning: warnsOfDeployment},
 	}},
@@ -55,14 +58,19 @@ var addressTable = []struct {
 	{"a name moves to an empty process", moveNameToEmptyProcess, []addressCell{
 		{kind: plainKind, open: openUndeclared, warning: warnsOfServers},
 		{kind: endpointKind, sample: true},
+		{kind: endpointKind, shares: true},
 		{kind: sentinelKind},
 		{kind: clusterKind},
 	}},
 	{"a name moves to a copy", moveNameToCopy, []addressCell{
 		{kind: plainKind, open: openUndeclared, warning: warnsOfServers},
 		{kind: endpointKind},
+		{kind: endpointKind, shares: true},
 		{kind: sentinelKind},
 		{kind: clusterKind, open: openTwin},
+	}},
+	{"a name moves to a promoted replica", moveNameToReplica, []addressCell{
+		{kind: endpointKind, shares: true}, {kind: replicatedKind, shares: true, sample: true},
 	}},
 	{"a name moves to another member", moveNameToAnotherMember, []addressCell{
 		{kind: sentinelKind}, {kind: clusterKind},
@@ -72,6 +80,7 @@ var addressTable = []struct {
 	}},
 	{"a stranger gets a configured address", giveConfiguredAddressAway, []addressCell{
 		{kind: plainKind}, {kind: endpointKind}, {kind: sentinelKind}, {kind: clusterKind},
+		{kind: endpointKind, shares: true}, {kind: replicatedKind, shares: true},
 	}},
 	{"a stranger meets our sentinels", giveAnnouncedIPAway, []addressCell{
 		{kind: sentinelKind},
@@ -84,6 +93,7 @@ var addressTable = []struct {
 	}},
 	{"two pods swap their addresses", swapAddresses, []addressCell{
 		{kind: plainKind}, {kind: endpointKind}, {kind: sentinelKind}, {kind: clusterKind},
+		{kind: endpointKind, shares: true}, {kind: replicatedKind, shares: true},
 	}},
 	{"a name is stale for a while", returnBehindStaleName, []addressCell{
 		{kind: plainKind}, {kind: endpointKind}, {kind: sentinelKind}, {kind: clusterKind},
@@ -135,7 +145,12 @@ const (
 
 // start starts the cell as a subtest, in a network of its own.
 func (c addressCell) start(t *testing.T, playing *sync.WaitGroup, event string, play func(*addressStage), transport cellTransport) {
-	startInPlace(t, playing, string(c.kind)+string(transport)+"/"+event, func(t *testing.T) {
+	name := string(c.kind)
+	if c.shares {
+		name = "sharing " + name
+	}
+
+	startInPlace(t, playing, name+string(transport)+"/"+event, func(t *testing.T) {
 		pods.Isolate(t, func() {
 			s := newAddressStage(t, c, transport)
 			defer s.assertOneHolder() // also if a client never recovers

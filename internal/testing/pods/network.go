@@ -25,6 +25,8 @@ const (
 // Network has the addresses and names of a test's pods. Its methods, and those of its pods, are for the test's own goroutine.
 type Network struct {
 	CAFile string // the certificate of all pods; "" without TLS
+	// IdleConnections are kept open to each process that starts from now on, as the rest of a fleet would.
+	IdleConnections int
 
 	t                   *testing.T
 	lastIP              netip.Addr

@@ -52,6 +52,12 @@ func (n *Network) startProcess(dir, ip, port string, lines []string, args ...str
 		require.NoError(c, err)
 		require.NoError(c, conn.Close())
 	})
+
+	for range n.IdleConnections {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+	}
 	return p
 }
 
