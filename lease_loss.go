@@ -115,7 +115,14 @@ func (ld *leaseDriver) abandon() {
 		return
 	}
 
+	// A goroutine that waits on the Done channel of a Context does not keep the Lease reachable. If a mutex of package
+	// redsync were forgotten below, nothing would tell that goroutine of the expiry (P6).
 	held := ld.state.Phase == protocol.Held
+	if held && ld.opts.byValue != nil && ld.cancel != nil {
+		ld.mu.Unlock()
+		return
+	}
+
 	ld.renew = false
 	ld.abandoned = true
 	hasKeys := held || ld.state.AwaitsRelease()

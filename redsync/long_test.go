@@ -1,6 +1,7 @@
 package redsync_test
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/redlocktest"
 	"github.com/redlock-go/redlock/redsync"
 	"github.com/redlock-go/redlock/redsync/internal/source"
 )
@@ -189,6 +191,30 @@ func TestARefreshedMutexExpiresOnTime(t *testing.T) {
 		require.WithinDuration(t, until, time.Now(), 50*time.Millisecond)
 		pass(time.Second)
 		requireKey(t, nodes, "job", "", 0)
+	})
+}
+
+// The Done channel is all that the program keeps of the mutex.
+func TestLongLock_EndsItsContextAfterACollection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithKeyPrefix(""))
+		m := locked(t, redsync.Over(l), "job", redsync.WithExpiry(time.Minute))
+		until, done := m.Until(), m.Lease().Context().Done()
+
+		// A mutex without a context is forgotten, which shows that the collector has run its cleanups.
+		locked(t, redsync.Over(l), "other", redsync.WithExpiry(time.Minute))
+		for tries := 0; l.Health(t.Context()).Leases > 1; tries++ {
+			require.Less(t, tries, 1000)
+			runtime.GC()
+		}
+		runtime.GC()
+
+		select {
+		case <-done:
+			require.WithinDuration(t, until, time.Now(), 50*time.Millisecond)
+		case <-time.After(time.Hour):
+			t.Fatal("the context has outlasted the mutex")
+		}
 	})
 }
 
