@@ -20,3 +20,46 @@ func After(d time.Duration) <-chan struct{} {
 	AfterFunc(d, func() { close(over) })
 	return over
 }
+
+// Alarm replaces a [time.Timer] that is reset often, in a loop that may be busy when it is due; see [After]. The zero
+// Alarm is stopped. It is for one goroutine.
+type Alarm struct {
+	C     <-chan struct{} // gets one value when the time is over; read the field anew after Reset or Stop
+	timer *time.Timer
+}
+
+// Reset makes C get a value after d, and none for an earlier Reset. It allocates nothing if it moves a time that is
+// still to come.
+func (a *Alarm) Reset(d time.Duration) {
+	if d > 0 && a.timer != nil {
+		wasPending := a.timer.Reset(d)
+		if wasPending {
+			return
+		}
+	}
+
+	// The function of a timer that has fired may not have run yet, so only a new channel is safe from its value.
+	a.Stop()
+	due := make(chan struct{}, 1)
+	a.C = due
+	signal := func() {
+		select {
+		case due <- struct{}{}:
+		default: // the Reset above has revived an old timer for a moment
+		}
+	}
+
+	if d <= 0 {
+		signal()
+		return
+	}
+	a.timer = time.AfterFunc(d, signal)
+}
+
+// Stop makes C get no value until the next Reset.
+func (a *Alarm) Stop() {
+	if a.timer != nil {
+		a.timer.Stop()
+	}
+	*a = Alarm{}
+}

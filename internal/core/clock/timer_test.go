@@ -64,3 +64,67 @@ func TestAfterFuncStopsOnlyWhatIsNotDue(t *testing.T) {
 		require.Equal(t, 2*time.Second, <-ran)
 	})
 }
+
+// With a time.Timer, this test crashes the race detector too.
+func TestAlarm_WakesManyGoroutinesThatWereBusy(t *testing.T) {
+	const goroutines, each = 8, 2000
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		var group sync.WaitGroup
+		for range goroutines {
+			group.Go(func() {
+				alarms := make([]Alarm, each)
+				for i := range alarms {
+					alarms[i].Reset(time.Second)
+				}
+
+				time.Sleep(2 * time.Second)
+				for i := range alarms {
+					a := &alarms[i]
+					<-a.C
+					a.Reset(time.Hour)
+					a.Reset(0)
+					<-a.C
+				}
+			})
+		}
+
+		group.Wait()
+		require.Equal(t, 2*time.Second, time.Since(began))
+	})
+}
+
+func TestAlarm_SignalsOnlyTheLastReset(t *testing.T) {
+	for name, earlier := range map[string]time.Duration{
+		"was due at once": 0, "has fired": time.Second, "fires now": 2 * time.Second, "is sooner": 3 * time.Second, "is later": time.Hour,
+	} {
+		t.Run("the earlier one "+name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var a Alarm
+				a.Reset(earlier)
+				time.Sleep(2 * time.Second)
+
+				began := time.Now()
+				a.Reset(time.Minute)
+				<-a.C
+				require.Equal(t, time.Minute, time.Since(began))
+
+				time.Sleep(2 * time.Hour)
+				require.Empty(t, a.C)
+			})
+		})
+	}
+}
+
+func TestAlarm_StopDropsASignal(t *testing.T) {
+	var a Alarm
+	a.Reset(0)
+	a.Stop()
+	require.Empty(t, a.C)
+}
+
+func TestAlarm_IsMovedWithoutAllocating(t *testing.T) {
+	var a Alarm
+	defer a.Stop()
+	require.Zero(t, testing.AllocsPerRun(100, func() { a.Reset(Longest) }))
+}

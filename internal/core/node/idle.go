@@ -35,7 +35,7 @@ const (
 
 // watchEvery is how often the Voter tests whether its connection is idle, as long as it is not watching it. A watch
 // costs the next batch a goroutine switch, which is too much for every batch. The figure is odd so that the test does
-// not fall on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
+// not fall on the pipeline's own timer.
 const watchEvery = 997 * time.Millisecond
 
 // idleDials is the state of a pipeline that dials although nothing needs its node. It is cleared when a connection is
@@ -193,7 +193,7 @@ func (v *Voter) handleHangUp(p *Pipeline) { p.HandleHangUp(clock.Quick(v.clock))
 // or ended is set, unless the server has hung up and the pipeline has ignored that.
 type hangUpWatch struct {
 	conn  backend.Conn // the connection that the other fields are about
-	timer *time.Timer  // fires when it is time to test again whether conn is idle
+	timer clock.Alarm  // fires when it is time to test again whether conn is idle
 	ended <-chan struct{}
 	sent  uint64 // Voter.sent when the watch began
 }

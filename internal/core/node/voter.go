@@ -237,10 +237,9 @@ func (v *Voter) wakeDriver() {
 
 // work is the driver goroutine. It runs until Close.
 func (v *Voter) work() {
-	timer := time.NewTimer(clock.Longest)
+	var timer clock.Alarm // either timer may fall due while this goroutine drives
 	defer timer.Stop()
-	watch := &hangUpWatch{timer: time.NewTimer(clock.Longest)}
-	watch.timer.Stop()
+	watch := &hangUpWatch{}
 	defer watch.timer.Stop()
 
 	for {
