@@ -378,7 +378,7 @@ func TestPlannedFailoverWithPasswordsAndTLS(t *testing.T) {
 	certificate := write("tls.pem", selfSigned(t))
 	tls := fmt.Sprintf("tls-cert-file %[1]s\ntls-key-file %[1]s\ntls-ca-cert-file %[1]s\ntls-auth-clients no\ntls-replication yes\n", certificate)
 	const secret, sentinelSecret = "a $ecret*", "another"
-	ports := freePorts(t, 3)
+	ports := reservePorts(t, 3)
 	for i, port := range ports[:2] {
 		conf := tls + fmt.Sprintf("tls-port %s\nrequirepass %[2]q\nmasterauth %[2]q\nrepl-diskless-sync-delay 0\nmin-replicas-to-write 1\n", port, secret)
 		if i > 0 {
@@ -413,27 +413,29 @@ func TestPlannedFailoverWithPasswordsAndTLS(t *testing.T) {
 	require.Contains(t, read(t, filepath.Join(h.dir, ports[0]+".conf")), "replicaof 127.0.0.1 "+ports[1], "the old master restarts as a replica")
 }
 
-// startFromFile starts a server that has only the TLS port of its configuration file.
+// startFromFile starts a server that has only the TLS port of its configuration file. A test that fails shows its log.
 func startFromFile(t *testing.T, conf string, args ...string) {
 	t.Helper()
 	binary, err := redisproc.Find()
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), binary, append(append([]string{conf}, args...), "--port", "0", "--bind", "127.0.0.1", "--dir", t.TempDir())...)
+	var log strings.Builder
+	cmd.Stdout, cmd.Stderr = &log, &log
 	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed it
+
+	t.Cleanup(func() {
+		_ = cmd.Wait() // the end of the test has killed it
+		if t.Failed() {
+			t.Logf("the log of the server of %s (%v):\n%s", conf, cmd.ProcessState, log.String())
+		}
+	})
 }
 
-// freePorts returns ports below those that the kernel gives to clients.
-func freePorts(t *testing.T, count int) (ports []string) {
+// reservePorts returns ports that stay free for the test's servers.
+func reservePorts(t *testing.T, count int) (ports []string) {
 	t.Helper()
-	for len(ports) < count {
-		offset, err := rand.Int(rand.Reader, big.NewInt(20_000))
-		require.NoError(t, err)
-		port := fmt.Sprint(10_000 + offset.Int64())
-		if l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:"+port); err == nil {
-			ports = append(ports, port)
-			require.NoError(t, l.Close())
-		}
+	for range count {
+		ports = append(ports, redistest.ReservePort(t))
 	}
 	return ports
 }

@@ -107,7 +107,7 @@ type tlsGroup struct {
 func startTLSGroup(t *testing.T, password, sentinelPassword string) *tlsGroup {
 	t.Helper()
 	testmain.NeedRedis(t)
-	certificate, ports := tempFile(t, selfSigned(t)), freePorts(t, 3)
+	certificate, ports := tempFile(t, selfSigned(t)), reservePorts(t, 3)
 	cli := fmt.Sprintf("redis-cli --tls --cacert %[1]s --cert %[1]s --key %[1]s", certificate)
 	tls := fmt.Sprintf("tls-cert-file %[1]s\ntls-key-file %[1]s\ntls-ca-cert-file %[1]s\ntls-replication yes\ntls-port ", certificate)
 

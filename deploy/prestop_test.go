@@ -259,7 +259,7 @@ func TestHookWithPasswordsAndTLS(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
-	certificate, ports := write("tls.pem", selfSigned(t)), freePorts(t, 3)
+	certificate, ports := write("tls.pem", selfSigned(t)), reservePorts(t, 3)
 	cli := fmt.Sprintf("redis-cli --tls --cacert %[1]s --cert %[1]s --key %[1]s", certificate)
 	tls := fmt.Sprintf("tls-cert-file %[1]s\ntls-key-file %[1]s\ntls-ca-cert-file %[1]s\ntls-replication yes\ntls-port ", certificate)
 

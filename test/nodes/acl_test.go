@@ -300,7 +300,7 @@ type secured struct {
 
 func startSecured(t *testing.T, a *authority) secured {
 	t.Helper()
-	port := freePort(t)
+	port := redistest.ReservePort(t)
 	dir, err := os.MkdirTemp("", "redlock-") //nolint:usetesting // a socket's path is short
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })

@@ -68,7 +68,7 @@ func (c probedServer) start(t *testing.T) (*redisproc.Server, string, *tls.Confi
 	key, err := x509.MarshalPKCS8PrivateKey(c.key)
 	require.NoError(t, err)
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	file, port, roots := filepath.Join(t.TempDir(), "server.pem"), freePort(t), x509.NewCertPool()
+	file, port, roots := filepath.Join(t.TempDir(), "server.pem"), redistest.ReservePort(t), x509.NewCertPool()
 	require.NoError(t, os.WriteFile(file, both, 0o600))
 	require.True(t, roots.AppendCertsFromPEM(both))
 	args := []string{"--tls-port", port, "--tls-cert-file", file, "--tls-key-file", file, "--tls-auth-clients", "no"}

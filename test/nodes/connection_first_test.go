@@ -112,7 +112,7 @@ func followAdvice(t *testing.T, mistakes []mistake) {
 func startHosted(t *testing.T, a *authority) (plain, secure string) {
 	t.Helper()
 	a.sign("server", &x509.Certificate{DNSNames: []string{"redis.test"}})
-	port := freePort(t)
+	port := redistest.ReservePort(t)
 	s := redistest.Start(t, 1, redisproc.Options{Args: []string{
 		"--tls-port", port, "--tls-cert-file", a.file("server"), "--tls-key-file", a.file("server-key"), "--tls-auth-clients", "no",
 	}})[0]

@@ -178,7 +178,7 @@ func TestAMemberAtItsPlainPortGetsAdviceOnTLS(t *testing.T) {
 
 	var secured []string
 	for _, s := range c.Masters {
-		port := freePort(t)
+		port := redistest.ReservePort(t)
 		_, plain, _ := net.SplitHostPort(s.Addr())
 		tellServer(t, s, "config set tls-port "+port)
 		_ = redistest.Admin(t, s).ConfigSet(t.Context(), "cluster-announce-tls-port", plain) // from Redis 7.2 on, it would announce the right one

@@ -165,7 +165,7 @@ func TestFailoverClientIsRefusedWithALineThatWorks(t *testing.T) {
 	refused(opt, "only one sentinel")
 	_, opt = monitoredMaster(t, 2, "sentinel monitor other MASTER 2")
 	refused(opt, `["main" "other"]`)
-	_, opt = monitoredMaster(t, 2, "sentinel announce-port "+freePort(t))
+	_, opt = monitoredMaster(t, 2, "sentinel announce-port "+redistest.ReservePort(t))
 	refused(opt, "connection refused")
 
 	g, opt := monitoredMaster(t, 2, "")
@@ -197,7 +197,7 @@ func TestFailoverClientOverTLS(t *testing.T) {
 	a.sign("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	config := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	config.RootCAs.AddCert(a.root(t))
-	master := freePort(t)
+	master := redistest.ReservePort(t)
 	args, lines := []string{"--tls-port", master}, "sentinel monitor main 127.0.0.1 "+master+" 2\n"
 	for k, v := range map[string]string{"cert-file": a.file("server"), "key-file": a.file("server-key"), "ca-cert-file": a.file("ca"), "auth-clients": "no", "replication": "yes"} {
 		args, lines = append(args, "--tls-"+k, v), lines+"tls-"+k+" "+v+"\n"
@@ -205,7 +205,7 @@ func TestFailoverClientOverTLS(t *testing.T) {
 	redistest.Start(t, 1, redisproc.Options{Args: args})
 	opt := redis.FailoverOptions{MasterName: "main", TLSConfig: config}
 	for range 2 {
-		port := freePort(t)
+		port := redistest.ReservePort(t)
 		redistest.Start(t, 1, redisproc.Options{Sentinel: lines + "tls-port " + port + "\n"})
 		opt.SentinelAddrs = append(opt.SentinelAddrs, "127.0.0.1:"+port)
 	}

@@ -6,9 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -411,7 +409,7 @@ func TestSentinel_FrozenMasterThatReturnsMakesNoSecondHolder(t *testing.T) {
 // three sentinels have another one, and speak no TLS.
 func securedGroup(t *testing.T, a *authority, cert string) (sentinels []string) {
 	t.Helper()
-	port := freePort(t)
+	port := redistest.ReservePort(t)
 	files := []string{"tls-cert-file", a.file(cert), "tls-key-file", a.file(cert + "-key"), "tls-ca-cert-file", a.file("ca"), "tls-auth-clients", "no"}
 	args := []string{"--tls-port", port}
 	lines := "tls-replication yes\n"
@@ -482,20 +480,6 @@ func TestSentinelsWithOtherPasswordsAndNoTLS_OnEachVersion(t *testing.T) {
 	}
 }
 
-// freePort is a port that nobody gets who asks for any: the kernel gives those from 32768 on.
-func freePort(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		port := strconv.Itoa(10_000 + rand.IntN(20_000))
-		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
-			require.NoError(t, l.Close())
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
 // A group that speaks TLS everywhere, its replica and its sentinels too, fails over: the
 // new master is found and reached the same way, with the same password.
 func TestFailoverOfAGroupThatSpeaksTLS_OnEachVersion(t *testing.T) {
@@ -507,7 +491,7 @@ func TestFailoverOfAGroupThatSpeaksTLS_OnEachVersion(t *testing.T) {
 		"tls-auth-clients": "no", "tls-replication": "yes"}
 	ports := [5]string{}
 	for i := range ports {
-		ports[i] = freePort(t)
+		ports[i] = redistest.ReservePort(t)
 	}
 	start := func(port string, more ...string) *redisproc.Server {
 		args := append([]string{"--tls-port", port, "--masterauth", "secret", "--repl-diskless-sync-delay", "0"}, more...)
