@@ -235,7 +235,8 @@ func endsSoon(ctx context.Context, wait time.Duration) bool {
 // pauseUntil sleeps before the next try of a call whose last one has ended with verdict. It returns an error if ctx ends
 // or the Locker stops.
 func (r *request) pauseUntil(ctx context.Context, verdict error, retryAt time.Time) error {
-	timer := time.NewTimer(time.Until(retryAt))
+	var timer clock.Alarm // retryAt may have come already
+	timer.Reset(time.Until(retryAt))
 	defer timer.Stop()
 
 	select {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"strconv"
-	"time"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -82,7 +82,7 @@ type waitState struct {
 
 	waitedForQuorum bool // see noteOutage
 
-	sampler *time.Timer // see armSampler; nil until the call has to wait
+	sampler clock.Alarm // see armSampler; stopped until the call has to wait
 }
 
 // newRequest returns a request with the Locker's default options.

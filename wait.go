@@ -184,8 +184,14 @@ func (r *request) backoff() time.Duration {
 // If the wait ends first, it returns the reason.
 func (r *request) awaitWakeUp(ctx context.Context) error {
 	var limit <-chan time.Time
-	if !r.limits.checkAt.IsZero() {
-		t := r.l.getTimer(time.Until(r.limits.checkAt))
+	switch left := time.Until(r.limits.checkAt); {
+	case r.limits.checkAt.IsZero():
+	case left <= 0: // see clock.AfterFunc on timers that are already due
+		over := make(chan time.Time)
+		close(over)
+		limit = over
+	default:
+		t := r.l.getTimer(left)
 		defer r.l.putTimer(t)
 		limit = t.C
 	}

@@ -48,14 +48,14 @@ func (r *request) goal() waiters.Goal {
 }
 
 // armSampler returns the channel that tells a call in a line to call sampleWait, or nil if its wait is not measured.
-func (r *request) armSampler() <-chan time.Time {
+func (r *request) armSampler() <-chan struct{} {
 	if r.l.settings.hooks == nil || r.expectsHolder() {
 		return nil
 	}
 
 	// One timer serves the whole call, or frequent wake-ups would put the sample off for ever.
-	if r.sampler == nil {
-		r.sampler = r.l.getTimer(waiters.SampleEvery)
+	if r.sampler.C == nil {
+		r.sampler.Reset(waiters.SampleEvery)
 	}
 	return r.sampler.C
 }
@@ -71,9 +71,7 @@ func (r *request) sampleWait() {
 
 // finishSampling records the result of the call.
 func (r *request) finishSampling(err error) {
-	if r.sampler != nil {
-		r.l.putTimer(r.sampler)
-	}
+	r.sampler.Stop()
 
 	if err == nil {
 		r.l.blockages.NoteAcquired(r.goal())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
@@ -173,7 +174,7 @@ func (m *member) openAny(ctx context.Context, c candidates) (*link, error) {
 	wait := o.timeout / 4
 	poll.Ask(addrs[:1])
 	for {
-		a, answered := poll.Next(time.After(wait))
+		a, answered := poll.Next(clock.After(wait))
 		if a.Value.link != nil {
 			isTaken := a.Value.take()
 			if isTaken {

@@ -3,7 +3,6 @@ package hedge
 import (
 	"context"
 	"sync"
-	"time"
 )
 
 // This file serves the lookups of a master, which ask many servers and stop at a majority. They must tell a server that
@@ -65,7 +64,7 @@ func (p *Poll[T]) send(a Answer[T]) {
 
 // Next waits for an answer, even if none is missing. It returns false if until, which may be nil, fires or the context
 // of the Poll ends first.
-func (p *Poll[T]) Next(until <-chan time.Time) (Answer[T], bool) {
+func (p *Poll[T]) Next(until <-chan struct{}) (Answer[T], bool) {
 	for {
 		select {
 		case a := <-p.answers:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
@@ -138,7 +139,8 @@ func (w *Watch) startPolling(first time.Duration) {
 // quarantine after a sentinel has disconnected. Sentinels that restart forget how long they have known the master, and
 // only a client that has followed the master without a gap still knows.
 func (w *Watch) poll(first time.Duration) {
-	tick := time.NewTimer(first)
+	var tick clock.Alarm // a lookup may outlast it
+	tick.Reset(first)
 	defer tick.Stop()
 	for {
 		select {

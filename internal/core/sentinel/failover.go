@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
@@ -57,10 +58,10 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	poll.Ask(slices.Concat(r.addrs, last.discovered))
 
 	search := w.home.NewSearch(r.addrs)
-	patience := time.After(failoverPatience)
+	patience := clock.After(failoverPatience)
 	for !poll.IsOver() {
 		// Late sentinels are awaited only while a majority is missing.
-		var until <-chan time.Time
+		var until <-chan struct{}
 		if !poll.IsOnTime() {
 			if view.hasHeardMajority() {
 				break

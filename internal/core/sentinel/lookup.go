@@ -93,7 +93,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can. In the
 // latter case it reports miss to search, and returns errLeft if that makes the client leave its group.
 func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *locate.Search, miss locate.Miss) (trust.MasterInfo, error) {
-	var grace <-chan time.Time
+	var grace <-chan struct{}
 	for {
 		a, answered := poll.Next(grace)
 		if answered {
@@ -113,7 +113,7 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 			// Another sentinel may have known the master for longer, or show its run_id, and the master may then vote
 			// sooner. But a sentinel that hangs delays the lookup by this whole wait, so it is only a part of the
 			// timeout.
-			grace = time.After(w.timeout / 4)
+			grace = clock.After(w.timeout / 4)
 		}
 
 		poll.Ask(view.discovered)

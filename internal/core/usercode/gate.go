@@ -14,6 +14,10 @@ const Grace = 50 * time.Millisecond
 
 // Await waits for done, and reports whether it was closed within d.
 func Await(done <-chan struct{}, d time.Duration) bool {
+	if d <= 0 { // see clock.AfterFunc on timers that are already due
+		return IsDone(done)
+	}
+
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

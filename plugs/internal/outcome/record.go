@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 const (
@@ -38,12 +39,12 @@ func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redl
 	}
 
 	go func() { // if it gives up, the run reads as lost, which the log has said
-		pace := time.NewTicker(shortestPeriod) // a try that finds no quorum may return at once
-		defer pace.Stop()
+		pace := clock.After(shortestPeriod) // a try that finds no quorum may return at once
 
 		until := time.Now().Add(max(leastPatience, run.Period/20))
 		for tryToRecord(ctx, l, name, run, opts, shortestPeriod) && time.Now().Before(until) {
-			<-pace.C
+			<-pace
+			pace = clock.After(shortestPeriod)
 		}
 	}()
 }
