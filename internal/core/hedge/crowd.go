@@ -26,8 +26,8 @@ const (
 // crowd is what the connection checks of a node have shown. The times are monotonic.
 type crowd struct {
 	mu      sync.Mutex
-	clients int // of the last count
-	isLarge bool
+	clients int           // of the last count
+	size    int           // of the last count that showed a crowd; 0 if the server is not crowded
 	largeAt time.Duration // when a server last showed a crowd
 
 	firstAt    time.Duration // of the first count
@@ -54,11 +54,11 @@ func (p *Patience) RecordClients(clients int, now time.Duration) {
 
 	switch {
 	case clients >= crowdSize:
-		c.isLarge = true
+		c.size = clients
 		c.largeAt = now
 		c.recountAge = 0
 	case now-c.largeAt >= crowdMemory:
-		c.isLarge = false
+		c.size = 0
 	}
 }
 
@@ -88,12 +88,15 @@ func (p *Patience) TakeRecount(now time.Duration) bool {
 }
 
 // IsCrowded reports whether the node's server is crowded.
-func (p *Patience) IsCrowded() bool {
+func (p *Patience) IsCrowded() bool { return p.Crowd() > 0 }
+
+// Crowd returns how many connections the node's server had when it last showed a crowd, or 0 if it is not crowded.
+func (p *Patience) Crowd() int {
 	if p == nil {
-		return false
+		return 0
 	}
 
 	p.crowd.mu.Lock()
 	defer p.crowd.mu.Unlock()
-	return p.crowd.isLarge
+	return p.crowd.size
 }
