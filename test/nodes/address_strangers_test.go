@@ -181,6 +181,7 @@ func TestLoneClusterServer_ItsClientReturnsFromAStranger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addr := locktest.FakeAddr(0)
 		ours, other := locktest.NewFakeCluster(1, 1), locktest.NewOtherCluster(1, 0)
+		showClients(other.Mems, hugeCrowd) // which must not delay the return
 		network := locktest.NewClusterNet(ours)
 		h := newAlertedHost(t, network.Votes(1, addr))
 		require.NoError(t, h.Init(t.Context()))
@@ -300,17 +301,94 @@ func TestClusterCreatedAnew_IsFollowed(t *testing.T) {
 
 // The name is also the address of a master, whose link stays open.
 func TestClusterWithoutAMajority_IsLeftWhenItsNameHasMoved(t *testing.T) {
+	for _, clients := range []int{0, hugeCrowd} {
+		synctest.Test(t, func(t *testing.T) {
+			old, anew := locktest.NewFakeCluster(3, 3), locktest.NewOtherCluster(3, 1)
+			showClients(old.Mems, clients)
+			network := locktest.NewClusterNet(old, anew)
+			sealNew(t, network.Votes(3, locktest.AddrIn(1, 0)))
+			h := newAlertedHost(t, network.Votes(3, locktest.FakeAddr(0)))
+			require.NoError(t, h.Init(t.Context()))
+
+			old.Mems[1].Kill()
+			old.Mems[2].Kill()
+			network.Lead(locktest.FakeAddr(0), anew, 0)
+			require.LessOrEqual(t, h.timeToLock(t), nodeset.ListsEvery+locate.LeaveAfter, "%d clients", clients)
+		})
+	}
+}
+
+// hugeCrowd is a number of clients at which a probe for a warning is due less often than once an hour.
+const hugeCrowd = 20000
+
+func showClients(mems []*memnode.Node, clients int) {
+	for _, m := range mems {
+		m.ShowClients(clients)
+	}
+}
+
+// A crowd of 480 clients probes every 2 min. The span has five such probes, and each end of it may add or lose one.
+const (
+	probingCrowd  = 480
+	crowdedSpan   = 10 * time.Minute
+	crowdedProbes = 5
+)
+
+// lockThroughout takes a lock every 5 s of span, which keeps the client in use.
+func (h *alertedHost) lockThroughout(t *testing.T, span time.Duration) {
+	t.Helper()
+	const every = 5 * time.Second
+	for range span / every {
+		require.NoError(t, h.tryOnce(t))
+		time.Sleep(every)
+	}
+}
+
+func TestClusterName_IsProbedLessOftenInACrowd(t *testing.T) {
+	for clients, probes := range map[int]int{199: int(crowdedSpan / nodeset.ListsEvery), probingCrowd: crowdedProbes} {
+		synctest.Test(t, func(t *testing.T) {
+			f := locktest.NewFakeCluster(3, 3)
+			showClients(f.Mems, clients)
+			network := behindSeedName(f)
+			h := newAlertedHost(t, network.Votes(3, seedName))
+			require.NoError(t, h.Init(t.Context()))
+			h.lockThroughout(t, nodeset.ListsEvery)
+
+			before := network.Dials()
+			h.lockThroughout(t, crowdedSpan)
+
+			require.InDelta(t, probes, network.Dials()-before, 2, "%d clients", clients)
+		})
+	}
+}
+
+func TestSentinelName_WarnsLessOftenInACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		old, anew := locktest.NewFakeCluster(3, 3), locktest.NewOtherCluster(3, 1)
-		network := locktest.NewClusterNet(old, anew)
-		sealNew(t, network.Votes(3, locktest.AddrIn(1, 0)))
-		h := newAlertedHost(t, network.Votes(3, locktest.FakeAddr(0)))
+		const ourMaster, otherMaster = 0, 1
+		g := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(ourMaster, 1)
+		showClients(g.Mems, probingCrowd)
+		addrs := []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
+		h := newAlertedHost(t, []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "g", Addrs: addrs, Wire: g})})
 		require.NoError(t, h.Init(t.Context()))
 
-		old.Mems[1].Kill()
-		old.Mems[2].Kill()
-		network.Lead(locktest.FakeAddr(0), anew, 0)
-		require.LessOrEqual(t, h.timeToLock(t), nodeset.ListsEvery+locate.LeaveAfter)
+		g.LeadTo("other", otherMaster, 0)
+		h.lockThroughout(t, crowdedSpan)
+
+		require.InDelta(t, crowdedProbes, h.alerts.Load(), 2, "each probe warns")
+	})
+}
+
+func TestCheck_ProbesAtOnceInACrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, other := locktest.NewFakeCluster(3, 3), locktest.NewOtherCluster(3, 1)
+		showClients(ours.Mems, hugeCrowd)
+		network := behindSeedName(ours, other)
+		h := newAlertedHost(t, network.Votes(3, seedName))
+		require.NoError(t, h.Init(t.Context()))
+
+		network.Lead(seedName, other, 0)
+
+		require.Contains(t, found(h.Check(t.Context())[0], redlock.Problem), strangerWarning)
 	})
 }
 

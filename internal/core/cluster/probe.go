@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
@@ -9,6 +10,15 @@ import (
 )
 
 // This file finds out where the configured addresses lead now. Lookups do not show that, since they keep their links.
+
+// PlanProbe is [locate.Home.PlanProbe] for the Cluster.
+func (o *Owners) PlanProbe(interval time.Duration) (delay time.Duration, isDue bool) {
+	// Without a majority, the probe also closes the links that keep the client from following to a new Cluster.
+	if o.published.Load() == nil {
+		return 0, true
+	}
+	return o.home.PlanProbe(interval, o.patience.Crowd())
+}
 
 // Probe opens a new connection to each configured address, and returns those that lead to another Cluster.
 func (o *Owners) Probe(ctx context.Context) []string {

@@ -42,6 +42,8 @@ type Home struct {
 	// doubtedAt is the start of the first lookup since then that has failed, and found only strangers at the configured
 	// addresses. It is nil if there was none.
 	doubtedAt *clock.Instant
+
+	probeCredit float64 // the part of its next probe that the client of a crowded server has waited for; 0 at first
 }
 
 // Confirm records the members that a successful lookup has shown.

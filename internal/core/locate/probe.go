@@ -3,11 +3,42 @@ package locate
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file asks where the configured addresses of a deployment lead now. home.go has the rules that judge the replies.
+
+// crowdProbeGap is the mean time between two probes of all clients of a crowded server together, if each has one connection.
+const crowdProbeGap = 250 * time.Millisecond
+
+// PlanProbe reports whether a probe is due in the interval that begins now, and after which delay. A client in use calls it
+// once in each interval. crowd is the result of [hedge.Patience.Crowd].
+//
+// A probe that serves only a warning is due once in crowd times crowdProbeGap. Any other is due in each interval, at once.
+func (h *Home) PlanProbe(interval time.Duration, crowd int) (delay time.Duration, isDue bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	// A client that has left a deployment may be locking on strangers, and only its own probe brings it back (hazard H44).
+	hasLeft := len(h.former) > 0
+	if crowd == 0 || hasLeft {
+		return 0, true
+	}
+
+	// Clients that started together must get their turns in different intervals, and at different times within one.
+	if h.probeCredit == 0 {
+		h.probeCredit = float64(hedge.NewJitter())
+	}
+	h.probeCredit += min(1, interval.Seconds()/(float64(crowd)*crowdProbeGap.Seconds()))
+	if h.probeCredit <= 1 {
+		return 0, false
+	}
+
+	h.probeCredit--
+	return hedge.NewJitter().ShortenBy(interval, interval), true
+}
 
 // Prober says how to find out where the configured addresses of a deployment lead.
 type Prober struct {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -98,12 +99,36 @@ func (w *Lists) compareAddresses() {
 const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share; " +
 	"if the address has moved, stop the old server"
 
+// prober probes the configured addresses of one Cluster or Sentinel group.
+type prober interface {
+	PlanProbe(interval time.Duration) (delay time.Duration, isDue bool)
+	Probe(ctx context.Context) (strangers []string)
+}
+
+func (s *Set) probers() (all []prober) {
+	for _, owners := range s.Owners {
+		all = append(all, owners)
+	}
+	for _, group := range s.Groups {
+		all = append(all, group)
+	}
+	return all
+}
+
 // FindStrangers probes the configured addresses of all Clusters and Sentinel groups. It returns, for each node, those that
 // lead to another deployment than the one that this client uses.
 func (s *Set) FindStrangers(ctx context.Context) [][]string {
+	return s.findStrangersBy(ctx, s.probers())
+}
+
+// findStrangersBy is FindStrangers for the nodes of the given probers.
+func (s *Set) findStrangersBy(ctx context.Context, probers []prober) [][]string {
 	strangers := make([][]string, len(s.Voters))
 	var wg sync.WaitGroup
 	for _, owners := range s.Owners {
+		if !slices.Contains(probers, prober(owners)) {
+			continue
+		}
 		wg.Go(func() {
 			found := owners.Probe(ctx)
 			for i, v := range s.Voters {
@@ -114,17 +139,38 @@ func (s *Set) FindStrangers(ctx context.Context) [][]string {
 		})
 	}
 	for _, group := range s.Groups {
-		wg.Go(func() { strangers[group.Voter().Config().Index] = group.Probe(ctx) })
+		if slices.Contains(probers, prober(group)) {
+			wg.Go(func() { strangers[group.Voter().Config().Index] = group.Probe(ctx) })
+		}
 	}
 
 	wg.Wait()
 	return strangers
 }
 
-// compareDeployments warns about the configured addresses that lead to another deployment.
+// compareDeployments runs or starts the probes of Clusters and Sentinel groups that are due in this interval.
 func (w *Lists) compareDeployments() {
+	var atOnce []prober
+	for _, p := range w.probers() {
+		switch delay, isDue := p.PlanProbe(ListsEvery); {
+		case !isDue:
+		case delay == 0:
+			atOnce = append(atOnce, p)
+		default: // the worker must not wait, or it would be late with the lists and the plain addresses
+			w.Worker.Go(func() {
+				if w.Pause(context.Background(), delay) {
+					w.warnOfStrangers(p)
+				}
+			})
+		}
+	}
+	w.warnOfStrangers(atOnce...)
+}
+
+// warnOfStrangers runs the probers, and warns about the configured addresses that lead to another deployment.
+func (w *Lists) warnOfStrangers(probers ...prober) {
 	var names, addrs []string
-	for i, strangers := range w.FindStrangers(w.following) {
+	for i, strangers := range w.findStrangersBy(w.following, probers) {
 		if len(strangers) > 0 {
 			names = append(names, w.Names[i])
 			addrs = append(addrs, strangers...)
@@ -134,12 +180,19 @@ func (w *Lists) compareDeployments() {
 		return
 	}
 
-	if allowWarning(&w.lastStrangerWarning, clock.Quick(w.Clock).Mono) {
+	if w.allowStrangerWarning(clock.Quick(w.Clock).Mono) {
 		slices.Sort(addrs)
 		w.Warn("deployments", "redlock: a configured address leads to another deployment, so a client that starts now may hold the same lock",
 			"node", strings.Join(names, ", "), "address", strings.Join(slices.Compact(addrs), ", "), "do", OneDeploymentAdvice)
 		w.OnMismatch(names, nil)
 	}
+}
+
+// allowStrangerWarning is allowWarning for the probes of deployments, which may run beside the worker.
+func (w *Lists) allowStrangerWarning(now time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return allowWarning(&w.lastStrangerWarning, now)
 }
 
 // OneDeploymentAdvice is the fix for a configured address that leads to another deployment.

@@ -56,10 +56,11 @@ type Lists struct {
 	Worker  sync.WaitGroup     // to be awaited after Finish, once the Set is closed
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
-	compared            bool          // the first comparison has ended
-	lastListWarning     time.Duration // monotonic time
-	lastAddressWarning  time.Duration // monotonic time
-	lastStrangerWarning time.Duration // monotonic time
+	compared           bool          // the first comparison has ended
+	lastListWarning    time.Duration // monotonic time
+	lastAddressWarning time.Duration // monotonic time
+
+	lastStrangerWarning time.Duration // monotonic time; guarded by mu
 }
 
 // firstComparison has a channel for each part of the first comparison, which is closed when that part ends.

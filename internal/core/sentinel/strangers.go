@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
@@ -116,6 +117,11 @@ func (w *Watch) screenAnswer(search *locate.Search, r *roster, view *mergedView,
 		a.Err = errStranger
 	}
 	return a
+}
+
+// PlanProbe is [locate.Home.PlanProbe] for the group. The clients of the master stand in for those of the sentinels.
+func (w *Watch) PlanProbe(interval time.Duration) (delay time.Duration, isDue bool) {
+	return w.home.PlanProbe(interval, w.lookupPace.Patience.Crowd())
 }
 
 // Probe returns the configured addresses that lead to sentinels of another deployment. It uses the connections of the
