@@ -32,6 +32,9 @@ func (e Evaluation) Call(routingKey string) Call {
 	return Call{Op: Eval, Key: e.Keys[0], RoutingKey: routingKey, Eval: &e}
 }
 
+// ProbesScript reads and writes a probe record. Package trust, which knows no scripts, builds its calls.
+var ProbesScript = scripts.Load("probes")
+
 // Millis returns d as a script's argument.
 func Millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 

@@ -2,7 +2,10 @@ package hedge
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file tells whether a node's server has so many clients that their handshakes could overload it. The connection check
@@ -25,10 +28,12 @@ const (
 
 // crowd is what the connection checks of a node have shown. The times are monotonic.
 type crowd struct {
+	isFleet atomic.Bool // see RecordFleet
+
 	mu      sync.Mutex
 	clients int           // of the last count
-	size    int           // of the last count that showed a crowd; 0 if the server is not crowded
-	largeAt time.Duration // when a server last showed a crowd
+	size    int           // the largest recent count; 0 if the server is not crowded
+	largeAt time.Duration // when a server last showed that
 
 	firstAt    time.Duration // of the first count
 	recountAge time.Duration // the time after firstAt at which the next is due; 0 if none is
@@ -52,12 +57,12 @@ func (p *Patience) RecordClients(clients int, now time.Duration) {
 	}
 	c.clients = clients
 
-	switch {
-	case clients >= crowdSize:
+	// After a failover the first clients find only a part of the crowd, so a lower count replaces only an old one.
+	if clients >= c.size || now-c.largeAt >= crowdMemory {
 		c.size = clients
 		c.largeAt = now
-		c.recountAge = 0
-	case now-c.largeAt >= crowdMemory:
+	}
+	if c.size < crowdSize {
 		c.size = 0
 	}
 }
@@ -90,7 +95,26 @@ func (p *Patience) TakeRecount(now time.Duration) bool {
 // IsCrowded reports whether the node's server is crowded.
 func (p *Patience) IsCrowded() bool { return p.Crowd() > 0 }
 
-// Crowd returns how many connections the node's server had when it last showed a crowd, or 0 if it is not crowded.
+// RecordFleet records whether other Lockers are known to use the node. A crowd alone may be the pools of an application.
+func (p *Patience) RecordFleet(isFleet bool) {
+	if p != nil {
+		p.crowd.isFleet.Store(isFleet)
+	}
+}
+
+// handshakeTime is twice what a TLS handshake costs a server with a key of RSA 2048, since the server has other work too.
+const handshakeTime = 2 * time.Millisecond
+
+// fleetRound returns how long the server of a known fleet may need to open each of its connections anew, and otherwise 0. If
+// the clients tried again sooner, it would never catch up. The limit lets two steps of a dial use up their overtime.
+func (p *Patience) fleetRound() time.Duration {
+	if p == nil || !p.crowd.isFleet.Load() {
+		return 0
+	}
+	return min(clock.Of(int64(p.Crowd()), handshakeTime), 2*Overtime)
+}
+
+// Crowd returns the most connections that the node's server has shown lately, or 0 if it is not crowded.
 func (p *Patience) Crowd() int {
 	if p == nil {
 		return 0

@@ -106,7 +106,7 @@ func (w *wait) left() time.Duration {
 // crowded returns how long the wait is on a crowded server. Its backlog grows with the crowd, and so must the wait.
 func (w *wait) crowded() time.Duration {
 	length := max(w.patience.Demand().Need().longestPause(), 2*w.backlog)
-	return w.jitter.Shorten(min(length, restingPause))
+	return w.jitter.Shorten(max(min(length, restingPause), w.patience.fleetRound()))
 }
 
 // review returns a channel that is closed when the wait should be reviewed again, or nil if it is over.

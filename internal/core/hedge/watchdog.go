@@ -102,7 +102,7 @@ func (w *Watchdog) RecordReply(trip time.Duration, err error) {
 
 // slowPause returns for how long all replies must be late before the next OnSlow. w.mu must be held.
 func (w *Watchdog) slowPause() time.Duration {
-	pause := w.jitter.Shorten(slowFor << w.slowTries)
+	pause := w.jitter.Shorten(max(slowFor, w.pace.Patience.fleetRound()) << w.slowTries)
 	if left, isDue := w.pace.Patience.Demand().leaseLeft(); isDue {
 		return min(pause, max(left, slowFor))
 	}

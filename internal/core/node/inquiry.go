@@ -76,10 +76,21 @@ func (p *Pipeline) inquired(q trust.Question, peers trust.Peers, now clock.Momen
 	}
 }
 
+// largeCrowd is the number of connections from which the handshakes of all clients' inquiries would stall a server for seconds.
+const largeCrowd = 1000
+
+// leavesInquiryToOthers reports whether the pipeline's rounds only reread the seal. One proof serves all clients, so of a large
+// fleet that shares its probes, only those query the servers that have had a turn to probe the new master.
+func (p *Pipeline) leavesInquiryToOthers() bool {
+	sharing := p.trust.Sharing()
+	return sharing.HasCompany && !sharing.HadTurn && p.Patience.Crowd() >= largeCrowd
+}
+
 // askPeers performs a WantInquiry.
 func (v *Voter) askPeers(q trust.Question) {
 	var peers trust.Peers
-	if v.follower != nil {
+	leavesToOthers := guarded(v, func(p *Pipeline, _ clock.Moment) bool { return p.leavesInquiryToOthers() })
+	if v.follower != nil && !leavesToOthers {
 		peers = v.follower.Peers(v.ctx, q, v.pipeline.Timeout)
 	}
 	v.change(func(p *Pipeline) { p.inquired(q, peers, clock.Quick(v.clock)) })

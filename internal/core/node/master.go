@@ -86,8 +86,10 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase = phaseOpen
 	p.progressAt = now.Mono
-	p.isEndingConn = p.wasDroppedSinceDial()
 	p.catchesUp = true
+
+	// An endpoint's dial begins with a probe. If that has found the move, a second dial would only double a failover's handshakes.
+	p.isEndingConn = p.wasDroppedSinceDial() && !p.trust.IsConfirmedEndpoint()
 
 	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
 	if !p.slow {

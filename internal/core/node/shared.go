@@ -35,7 +35,7 @@ const oldConfirmation = trust.ConfirmationTTL / 2
 const (
 	ownProbePerClient = 50 * time.Millisecond
 	minOwnProbeEvery  = 15 * time.Second
-	maxOwnProbeEvery  = 4 * time.Minute // the probe also renews the spare, which many servers close after 5 idle minutes
+	maxOwnProbeEvery  = trust.OwnProbeTTL - time.Minute // the probe also renews the spare, which many servers close after 5 idle minutes
 )
 
 // reads is the progress of a connection's reads of the probe record. endConnection clears it. Times are monotonic.
@@ -83,8 +83,10 @@ func (p *Pipeline) isReadDue(now clock.Moment) bool {
 		return true
 	case now.Mono < p.reads.nextAt:
 		return false
+	case !sharing.HasCompany, !sharing.HasAnchor:
+		return true
 	}
-	return !sharing.HasCompany || now.LongestSince(p.trust.Status(now).ConfirmedAt) >= ConfirmEvery
+	return now.LongestSince(p.trust.Status(now).ConfirmedAt) >= ConfirmEvery
 }
 
 // addRead adds the read of the record to b.
@@ -135,12 +137,17 @@ func (p *Pipeline) endRead(r *backend.Reply, now clock.Moment) {
 	last := p.reads
 	p.reads = reads{isResumed: r.NoScript, answeredAt: now.Mono, hasGivenUp: last.hasGivenUp}
 
+	hasCompany := p.trust.Sharing().HasCompany
+	if r.Code == backend.OK {
+		p.Patience.RecordFleet(hasCompany)
+	}
+
 	age := now.LongestSince(p.trust.Status(now).ConfirmedAt)
 	var pause time.Duration
 	switch {
 	case r.Code != backend.OK && !r.NoScript:
 		pause = refusedReadPause
-	case !p.trust.Sharing().HasCompany:
+	case !hasCompany:
 		pause = loneReadPause
 	case age < oldConfirmation:
 		pause = freshReadPause

@@ -67,7 +67,8 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 	case conn != nil:
 		// The caller takes the kept connection. Without another, a failover before the next Ask would leave no way to
 		// ask this server whether it has stepped down.
-		e.wg.Go(func() { e.addSpare(id, timeout) }) //mutant:NoSpare skip
+		delay := e.spareDelay()
+		e.wg.Go(func() { e.addSpare(id, delay, timeout) }) //mutant:NoSpare skip
 		return conn, nil
 	case isCurrent:
 		return e.Dialer.Dial(ctx, timeout)
@@ -94,13 +95,20 @@ func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 // crowdSpareDelay is the time over which the clients of a crowded server spread the dials of their spares.
 const crowdSpareDelay = 20 * time.Second
 
+// spareDelay returns how long addSpare waits. After a failover a whole fleet connects at once, and another seldom follows soon.
+func (e *endpoint) spareDelay() time.Duration {
+	if !e.voter.Config().Patience.IsCrowded() {
+		return 0
+	}
+	return hedge.NewJitter().ShortenBy(crowdSpareDelay, crowdSpareDelay)
+}
+
 // addSpare replaces a kept connection that was given away. It runs in the background, so that the first lock is not
 // delayed.
-func (e *endpoint) addSpare(id string, timeout time.Duration) {
-	// After a failover a whole fleet connects at once, and has no lease to save before the quarantine has ended.
-	if e.voter.Config().Patience.IsCrowded() {
+func (e *endpoint) addSpare(id string, delay, timeout time.Duration) {
+	if delay > 0 {
 		select {
-		case <-clock.After(hedge.NewJitter().ShortenBy(crowdSpareDelay, crowdSpareDelay)):
+		case <-clock.After(delay):
 		case <-e.ctx.Done():
 			return
 		}

@@ -112,6 +112,11 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, l Lookup) {
 	//mutant:SlowAge n.term.at, n.term.age = l.Began, m.Age
 }
 
+// IsConfirmedEndpoint reports whether the node is an endpoint, and is connected to the process that its last probe has reached.
+func (n *State) IsConfirmedEndpoint() bool {
+	return n.config.Kind == Endpoint && n.runID() != "" && n.shared.probedID == n.runID()
+}
+
 // MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.
 type MasterInfo struct {
 	Addr  string

@@ -69,7 +69,7 @@ func (n *State) AdoptGreeting(r *backend.Reply, sent, answered clock.Instant) (h
 func (n *State) beginConnection() {
 	n.rejection = nil
 	n.seal.passed = false // the seal is evaluated again on every connection
-	n.shared = shared{probedID: n.shared.probedID}
+	n.shared.beginConnection()
 }
 
 // ReadHello records a later check of the connection, and returns why the server cannot vote, or nil. After an error no

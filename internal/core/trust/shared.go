@@ -6,7 +6,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
 // This file lets one client's probe confirm a master for all clients of its address. A confirmation needs only that some
@@ -23,6 +22,9 @@ import (
 // ShareFrom is the number of connections from which a server's clients share their probes. Fewer cost it little.
 const ShareFrom = 32
 
+// OwnProbeTTL is for how long after its own last probe a client accepts those of others.
+const OwnProbeTTL = 5 * time.Minute
+
 const (
 	turnEvery = 250 * time.Millisecond // the least time between two turns, which bounds the probes of a whole fleet
 	recordFor = time.Minute            // for how long the record outlasts its last change
@@ -31,16 +33,24 @@ const (
 	promptRead = time.Second
 )
 
-var probesScript = scripts.Load("probes")
-
-// shared is this client's part in the probe record. Each new connection clears all of it but probedID.
+// shared is this client's part in the probe record.
 type shared struct {
-	probedID string // the master that this client's own last probe has reached; "" if that has failed
-	anchor   anchor
-	turn     turn
+	probedID string        // the master that this client's own last probe has reached; "" if that has failed
+	probedAt clock.Instant // when that probe began
+
+	anchor anchor
+	turn   turn
 
 	lastTurn   int64 // the time of this client's last turn, in µs of the server's TIME
+	hadTurn    bool  // that was on this connection
 	hasCompany bool  // another client has taken a turn lately
+}
+
+// beginConnection forgets what holds only for the server of the last connection. The company stays, since it follows a failover too.
+func (s *shared) beginConnection() {
+	s.anchor = anchor{}
+	s.turn = turn{}
+	s.hadTurn = false
 }
 
 // anchor is an earlier read of the record, which ties the server's clock to ours. The script leaves no turn in a series
@@ -101,7 +111,7 @@ func (n *State) BeginRecord() backend.Call {
 	}
 
 	args := []string{n.runID(), backend.Millis(recordFor), pause, series, reported}
-	return backend.Evaluation{Script: probesScript, Keys: []string{n.recordKey()}, Args: args, Outcome: recordOutcome}.Call("")
+	return backend.Evaluation{Script: backend.ProbesScript, Keys: []string{n.recordKey()}, Args: args, Outcome: recordOutcome}.Call("")
 }
 
 func recordOutcome(v backend.Value) backend.Code {
@@ -121,7 +131,7 @@ func parseRecord(v backend.Value) record {
 // server now.
 func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) (confirms bool) {
 	s := &n.shared
-	if reply.NoScript {
+	if reply.NoScript || reply.Code == backend.None {
 		return false // the transport asks again
 	}
 	if reply.Code != backend.OK || !n.mayShare() {
@@ -139,6 +149,11 @@ func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) (confi
 		s.anchor = anchor{series: r.series, time: r.now, sent: sent}
 	}
 	if !isDated || now.LongestSince(began) > ConfirmationTTL {
+		return false
+	}
+
+	// A client whose name is stale goes on confirming an old master, which only our own probe can show.
+	if now.LongestSince(s.probedAt) > OwnProbeTTL {
 		return false
 	}
 
@@ -177,6 +192,7 @@ func (s *shared) learnTurns(r record, now clock.Instant) {
 	if r.grantsTurn {
 		s.turn = turn{series: r.series, time: r.now, granted: now}
 		s.lastTurn = r.now
+		s.hadTurn = true
 	}
 }
 
@@ -185,6 +201,7 @@ func (s *shared) learnTurns(r record, now clock.Instant) {
 func (n *State) learnProbe(id string, began clock.Instant) {
 	s := &n.shared
 	s.probedID = id
+	s.probedAt = began
 
 	// A probe that began before the turn would be reported as newer than it is.
 	isOfTurn := began.Mono >= s.turn.granted.Mono //mutant:EarlyProbe true
@@ -203,6 +220,8 @@ func (n *State) learnProbe(id string, began clock.Instant) {
 type Sharing struct {
 	IsPossible bool // BeginRecord may be called
 	HasCompany bool // other clients take turns, so that a read is likely to confirm the server
+	HasAnchor  bool // the record has been read on this connection, so that the next read may confirm the server
+	HadTurn    bool // the client has had a turn on this connection
 	HasTurn    bool // the others wait for this client's probe
 	HasReport  bool // that probe has succeeded, and BeginRecord reports it
 }
@@ -215,5 +234,8 @@ func (n *State) Sharing() Sharing {
 
 	s := &n.shared
 	isPending := s.turn.time != 0 && !s.turn.hasSucceeded
-	return Sharing{IsPossible: true, HasCompany: s.hasCompany, HasTurn: s.hasCompany && isPending, HasReport: s.turn.hasSucceeded}
+	return Sharing{
+		IsPossible: true, HasCompany: s.hasCompany, HasAnchor: s.anchor.series != 0,
+		HadTurn: s.hadTurn, HasTurn: s.hasCompany && isPending, HasReport: s.turn.hasSucceeded,
+	}
 }
