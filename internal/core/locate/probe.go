@@ -13,6 +13,12 @@ import (
 // crowdProbeGap is the mean time between two probes of all clients of a crowded server together, if each has one connection.
 const crowdProbeGap = 250 * time.Millisecond
 
+// ProbesPerInterval returns how many probes that serve only a warning a client makes in an interval, on average. It is at most 1.
+// crowd is the result of [hedge.Patience.Crowd].
+func ProbesPerInterval(interval time.Duration, crowd int) float64 {
+	return interval.Seconds() / max(interval.Seconds(), float64(crowd)*crowdProbeGap.Seconds())
+}
+
 // PlanProbe reports whether a probe is due in the interval that begins now, and after which delay. A client in use calls it
 // once in each interval. crowd is the result of [hedge.Patience.Crowd].
 //
@@ -31,7 +37,7 @@ func (h *Home) PlanProbe(interval time.Duration, crowd int) (delay time.Duration
 	if h.probeCredit == 0 {
 		h.probeCredit = float64(hedge.NewJitter())
 	}
-	h.probeCredit += min(1, interval.Seconds()/(float64(crowd)*crowdProbeGap.Seconds()))
+	h.probeCredit += ProbesPerInterval(interval, crowd)
 	if h.probeCredit <= 1 {
 		return 0, false
 	}

@@ -184,3 +184,8 @@ func (p *Pipeline) recordPatience() time.Duration {
 	}
 	return patience
 }
+
+// SharesProbes reports whether other clients take turns with this one to probe the node's address.
+func (v *Voter) SharesProbes() bool {
+	return guarded(v, func(p *Pipeline, _ clock.Moment) bool { return p.trust.Sharing().HasCompany })
+}

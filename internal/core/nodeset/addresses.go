@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
@@ -24,12 +25,18 @@ import (
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
 func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
+	return s.findMultiServerNodesAmong(ctx, func(*sentinel.Address) bool { return true })
+}
+
+// findMultiServerNodesAmong is FindMultiServerNodes for the addresses that isDue selects.
+func (s *Set) findMultiServerNodesAmong(ctx context.Context, isDue func(*sentinel.Address) bool) (nodes []int, errs []error) {
 	many := make([]bool, len(s.Voters))
 	errs = make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
 		case v.Config().Kind != trust.Plain: // the other kinds look up their current master
+		case !isDue(s.addresses[i]):
 		case v.Serves():
 			wg.Go(func() { many[i], errs[i] = s.probeAddress(ctx, i) })
 		default:
@@ -77,10 +84,11 @@ func runID(r *backend.Reply) string {
 	return r.Facts.RunID
 }
 
-// compareAddresses probes all plain nodes, and warns about those whose address leads to several servers.
+// compareAddresses probes the plain nodes, and warns about those whose address leads to several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
-	many, _ := w.FindMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors
+	isDue := func(a *sentinel.Address) bool { return a.DrawProbe(ListsEvery) }
+	many, _ := w.findMultiServerNodesAmong(w.following, isDue) // locking does not need the extra connection, so ignore its errors
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
@@ -61,6 +62,16 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 
 	e.voter.RecordProbe(s.Destination, asked)
 	return nil
+}
+
+// DrawProbe decides whether the address gets a Probe in the interval that begins now. If the voter shares its probes, those
+// notice a move, and this one serves only a warning.
+func (a *Address) DrawProbe(interval time.Duration) (isDue bool) {
+	v := a.endpoint.voter
+	if !v.SharesProbes() {
+		return true
+	}
+	return float64(hedge.NewJitter()) < locate.ProbesPerInterval(interval, v.Config().Patience.Crowd())
 }
 
 // Confirm is the Probe that the voter runs regularly if its server takes part in replication. It ignores the timeout,
