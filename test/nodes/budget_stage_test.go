@@ -102,6 +102,10 @@ var budgetKinds = []budgetKind{
 	{onCluster, (*budgetStage).buildCluster},
 }
 
+func kindNamed(name string) budgetKind {
+	return budgetKinds[slices.IndexFunc(budgetKinds, func(k budgetKind) bool { return k.name == name })]
+}
+
 func (s *budgetStage) buildPlain() {
 	s.master = s.network.Add(locktest.FakeAddr(0), memnode.New("master", nil))
 	s.nodes = func(c *locktest.NetClient) []redlock.Node {

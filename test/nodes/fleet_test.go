@@ -25,15 +25,14 @@ import (
 //
 //	go test ./test/nodes -v -run 'TestAFleetRecovers/Sentinel/lease/stall' -fleet.size 600
 
-var fleetSize = flag.Int("fleet.size", 0, "the processes in each cell of TestAFleetRecovers")
+var fleetSize = flag.Int("fleet.size", 0, "the processes in each cell of TestAFleetRecovers and TestAFleetOfThousandsRecovers")
 
 // commandTime makes a handshake take 4 ms, as with a key of RSA 4096. So a few hundred processes show what a thousand do to a
 // quicker server.
 const commandTime = 40 * time.Microsecond
 
-// fleetSizes are the processes on each kind of node. An endpoint carries fewer, since each of them probes it. On a Cluster
-// they take longest to play.
-var fleetSizes = map[string]int{onPlain: 400, onEndpoint: 200, onSentinel: 400, onCluster: 250}
+// fleetSizes are the processes on each kind of node. On a Cluster they take longest to play.
+var fleetSizes = map[string]int{onPlain: 400, onEndpoint: 400, onSentinel: 400, onCluster: 250}
 
 // A fleet is healthy if, for healthWindow, nearly all processes get on with their work, and each server mostly answers within
 // a node timeout. Not always: processes that began together also probe together.
@@ -201,25 +200,41 @@ func (s *fleetStage) takeDials() float64 {
 	return float64(dials) / float64(len(s.processes))
 }
 
-func playFleet(t *testing.T, kind budgetKind, load fleetLoad, fault fleetFault) {
+// fleetScale is how large a fleet is, and how quick its servers are.
+type fleetScale struct {
+	size    int
+	command time.Duration // the time of one command
+	ramp    time.Duration // over which the processes start, unless the fault is that all start at once
+}
+
+// newFleetStage returns sealed servers without any process, and the function that ends the processes' work.
+func newFleetStage(t *testing.T, kind budgetKind, command time.Duration) (s *fleetStage, end func()) {
 	ctx, stop := context.WithCancel(t.Context())
-	s := &fleetStage{budgetStage: &budgetStage{T: t, network: locktest.NewNetwork(), ctx: ctx}, threads: make(map[*locktest.Host]*locktest.Thread)}
-	defer s.callers.Wait()
-	defer stop()
+	s = &fleetStage{budgetStage: &budgetStage{T: t, network: locktest.NewNetwork(), ctx: ctx}, threads: make(map[*locktest.Host]*locktest.Thread)}
 
 	kind.build(s.budgetStage)
 	for _, h := range s.network.Hosts() {
-		s.threads[h] = h.UseThread(commandTime)
+		s.threads[h] = h.UseThread(command)
 	}
 	operator := s.locker(s.network.NewClient())
 	require.NoError(t, operator.Init(ctx))
 	require.NoError(t, operator.Close())
 
-	size := cmp.Or(*fleetSize, fleetSizes[kind.name])
+	return s, func() {
+		stop()
+		s.callers.Wait()
+	}
+}
+
+func playFleet(t *testing.T, kind budgetKind, scale fleetScale, load fleetLoad, fault fleetFault) {
+	s, end := newFleetStage(t, kind, scale.command)
+	defer end()
+
+	size := cmp.Or(*fleetSize, scale.size)
 	if fault.strike == nil {
 		s.launch(size, 0, load)
 	} else {
-		s.launch(size, 10*time.Second, load)
+		s.launch(size, scale.ramp, load)
 		_, err := s.awaitHealth(load, 2*healthWindow)
 		require.NoError(t, err, "the server does not carry this fleet")
 		s.takeDials()
@@ -252,9 +267,33 @@ func TestAFleetRecovers(t *testing.T) {
 				}
 				t.Run(kind.name+"/"+load.name+"/"+fault.name, func(t *testing.T) {
 					t.Parallel()
-					synctest.Test(t, func(t *testing.T) { playFleet(t, kind, load, fault) })
+					scale := fleetScale{size: fleetSizes[kind.name], command: commandTime, ramp: 10 * time.Second}
+					synctest.Test(t, func(t *testing.T) { playFleet(t, kind, scale, load, fault) })
 				})
 			}
+		}
+	}
+}
+
+// A handshake takes 1 ms here, as with a key of RSA 2048. A probe from each process every 2 s would need more than two cores.
+//
+//gotest:compute
+func TestAFleetOfThousandsRecovers(t *testing.T) {
+	testmain.Long(t)
+	locktest.PrepareNetworks()
+	scale := fleetScale{size: 5000, command: 10 * time.Microsecond, ramp: 30 * time.Second}
+	cells := anyOf("short/stall", "short/"+crashFailover, "lease/stall")
+
+	for _, load := range fleetLoads {
+		for _, fault := range fleetFaults {
+			name := load.name + "/" + fault.name
+			if !slices.Contains(cells, name) && *fleetSize == 0 { // the others take minutes, or show the limits in pacing.md
+				continue
+			}
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) { playFleet(t, kindNamed(onEndpoint), scale, load, fault) })
+			})
 		}
 	}
 }

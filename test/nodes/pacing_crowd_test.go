@@ -303,7 +303,7 @@ type crowdCell struct {
 
 func (c crowdCell) play(t *testing.T) spending {
 	t.Helper()
-	kind := budgetKinds[slices.IndexFunc(budgetKinds, func(k budgetKind) bool { return k.name == c.kind })]
+	kind := kindNamed(c.kind)
 	load := budgetLoads[slices.IndexFunc(budgetLoads, func(l budgetLoad) bool { return l.name == c.load })]
 	fault := budgetFaults[slices.IndexFunc(budgetFaults, func(f budgetFault) bool { return f.name == c.fault })]
 

@@ -120,3 +120,20 @@ func TestCrowd_RecountsEndWhenTheNumberStopsGrowing(t *testing.T) {
 	}
 	require.Equal(t, 2, recounts, "the first count, and one that shows the same")
 }
+
+func TestFleet_WaitsAsLongAsItsServerNeeds(t *testing.T) {
+	const clients = 5000
+	p := NewPatience(nil)
+	p.RecordClients(clients, time.Second)
+	require.LessOrEqual(t, p.newWait(time.Now()).crowded(), CrowdPause, "the connections may be an application's")
+
+	p.RecordFleet(true)
+	least := Jitter(1).Shorten(clients * handshakeTime)
+	require.GreaterOrEqual(t, p.newWait(time.Now()).crowded(), least)
+
+	p.RecordClients(crowdSize, 2*time.Second)
+	require.Equal(t, clients, p.Crowd(), "after a failover the others are on their way")
+
+	p.RecordClients(crowdSize, time.Second+crowdMemory)
+	require.Equal(t, crowdSize, p.Crowd())
+}

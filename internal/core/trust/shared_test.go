@@ -12,12 +12,14 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
+const playBegins = time.Hour
+
 // sharingState returns the State of an endpoint whose own probe has reached a crowded server, the process runID.
 func sharingState(runID string) *State {
 	n := loneState(Endpoint)
 	n.server.facts.RunID = runID
 	n.server.facts.Clients = ShareFrom
-	n.learnProbe(runID, at(0).Instant)
+	n.learnProbe(runID, at(playBegins).Instant)
 	return n
 }
 
@@ -29,7 +31,7 @@ type recordServer struct {
 }
 
 func newRecordServer(t *testing.T) *recordServer {
-	s := &recordServer{t: t, now: time.Hour}
+	s := &recordServer{t: t, now: playBegins}
 	s.Node = memnode.New("a", func() time.Time { return time.Unix(1e9, 0).Add(s.now) })
 	return s
 }
@@ -197,4 +199,26 @@ func TestSharedProbe_ConfirmsOnlyUntilItIsOld(t *testing.T) {
 // No scenario of whole Lockers shows this guard, since the name of an endpoint has a scheme of its own.
 func TestSharedProbe_OfAnUndeclaredAddressHasItsOwnRecord(t *testing.T) {
 	require.NotEqual(t, loneState(Endpoint).recordKey(), loneState(Plain).recordKey())
+}
+
+func TestSharedProbe_CountsOnlyForAWhileAfterTheClientsOwn(t *testing.T) {
+	s := newRecordServer(t)
+	reader, prober := sharingState(s.RunID()), sharingState(s.RunID())
+	shareProbe := func() (confirms bool) {
+		s.read(reader)
+		s.now += time.Second
+		s.read(prober) // takes a turn
+		prober.learnProbe(s.RunID(), at(s.now).Instant)
+		s.read(prober) // reports it
+		return s.read(reader)
+	}
+
+	s.now += OwnProbeTTL - 2*time.Second
+	require.True(t, shareProbe())
+
+	s.now += time.Second
+	require.False(t, shareProbe())
+
+	reader.learnProbe(s.RunID(), at(s.now).Instant)
+	require.True(t, shareProbe())
 }

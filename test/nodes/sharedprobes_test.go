@@ -1,0 +1,147 @@
+package nodes_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/trust"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// This file tests what shared probes cost and spare, in virtual time. test/guards has the scenarios of their safety.
+
+// onSharingKinds plays on each kind of node whose clients share their probes. The server's own time is negligible.
+func onSharingKinds(t *testing.T, play func(t *testing.T, s *fleetStage)) {
+	t.Helper()
+	locktest.PrepareNetworks()
+	for _, kind := range anyOf(onEndpoint, onReplicated) {
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, end := newFleetStage(t, kindNamed(kind), time.Nanosecond)
+				defer end()
+				play(t, s)
+			})
+		})
+	}
+}
+
+// addIdleConnections opens connections to the master that belong to no Locker.
+func (s *fleetStage) addIdleConnections(count int) {
+	for range count {
+		s.master.Mem.NewSession()
+	}
+}
+
+// dialsOver returns how many connections all processes open in the next span.
+func (s *fleetStage) dialsOver(span time.Duration) float64 {
+	s.takeDials()
+	time.Sleep(span)
+	return s.takeDials() * float64(len(s.processes))
+}
+
+// everyFewSeconds is a load whose confirmation runs out between its calls.
+var everyFewSeconds = fleetLoad{run: func(s *fleetStage, p *fleetProcess) {
+	for ok := true; ok; ok = s.pause(trust.ConfirmationTTL + time.Second) {
+		if tryLock(s.ctx, p.Locker, fmt.Sprint("job", p.index)) {
+			p.works.Add(1)
+		}
+	}
+}}
+
+//gotest:compute
+func TestSharedProbes_CostAFleetFewHandshakes(t *testing.T) {
+	testmain.Long(t)
+
+	// A second has 4 turns, up to 27 probes that no turn asks for, and 4 for a warning on average. Alone, 600 would make 85 or more.
+	const processes, mostPerSecond, span = 600, 45, 40 * time.Second
+	for name, load := range map[string]fleetLoad{"busy": fleetLoads[0], "seldom": everyFewSeconds} {
+		t.Run(name, func(t *testing.T) {
+			onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+				s.addIdleConnections(processes) // so that the first processes need not wait to see a crowd
+				s.launch(processes, trust.ConfirmationTTL+time.Second, load)
+				time.Sleep(10 * time.Second)
+
+				require.LessOrEqual(t, s.dialsOver(span)/span.Seconds(), float64(mostPerSecond))
+				for _, p := range s.processes {
+					require.GreaterOrEqual(t, p.works.Load(), int64(span/trust.ConfirmationTTL))
+				}
+			})
+		})
+	}
+}
+
+func TestSharedProbes_SpareACallerAfterARestItsProbe(t *testing.T) {
+	const trip, rest = 20 * time.Millisecond, 20 * time.Second
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		s.master.Delay(trip)
+		s.addIdleConnections(crowdOfClients)
+		s.launch(4, time.Second, fleetLoads[0])
+		time.Sleep(5 * time.Second)
+
+		l := s.locker(s.network.NewClient())
+		require.True(t, tryLock(t.Context(), l, "first"))
+		time.Sleep(rest)
+
+		// The others go on, and so a turn is at most their interval old.
+		began := time.Now()
+		lease, err := l.TryAcquire(t.Context(), "job", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		require.Less(t, time.Since(began), 2*trip, "an acquire goes with the read")
+
+		time.Sleep(trust.ConfirmationTTL + time.Second)
+		began = time.Now()
+		require.NoError(t, lease.Release(t.Context()))
+		require.Less(t, time.Since(began), 3*trip, "a release follows it")
+	})
+}
+
+func TestSharedProbes_LeaveASmallDeploymentAlone(t *testing.T) {
+	const processes, span = 4, 20 * time.Second
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		s.launch(processes, time.Second, fleetLoads[0])
+
+		// A probe begins with the first call after its interval, and the calls are a second apart.
+		least := processes * float64(span/(node.ConfirmEvery+time.Second))
+		require.GreaterOrEqual(t, s.dialsOver(span), least)
+		for _, key := range s.master.Mem.Keys() {
+			require.NotContains(t, key, backend.ProbesPrefix)
+		}
+	})
+}
+
+// The server's other connections may all be those of the application.
+func TestSharedProbes_ALoneLockerProbesByItself(t *testing.T) {
+	const span = 30 * time.Second
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		s.addIdleConnections(2 * trust.ShareFrom)
+		s.launch(1, time.Second, fleetLoads[0])
+		time.Sleep(5 * time.Second)
+
+		const forWarnings = 2
+		dials := s.dialsOver(span)
+		require.GreaterOrEqual(t, dials, float64(span/(node.ConfirmEvery+time.Second)))
+		require.LessOrEqual(t, dials, float64(span/node.ConfirmEvery+1+forWarnings))
+	})
+}
+
+func TestSharedProbes_AStallThatOutlastsTheConfirmationsCostsFewHandshakes(t *testing.T) {
+	const processes, stall = 100, trust.ConfirmationTTL + time.Second
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		s.addIdleConnections(5 * crowdOfClients) // such a fleet waits for longer than the stall before it dials
+		s.launch(processes, time.Second, fleetLoads[0])
+		time.Sleep(10 * time.Second)
+
+		s.threads[s.master].Stall(stall)
+		require.Less(t, s.dialsOver(stall+hedge.CrowdPause), float64(processes/2))
+		require.NoError(t, s.watch(fleetLoads[0]))
+	})
+}
