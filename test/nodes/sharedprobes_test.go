@@ -1,7 +1,9 @@
 package nodes_test
 
 import (
+	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +146,83 @@ func TestSharedProbes_AStallThatOutlastsTheConfirmationsCostsFewHandshakes(t *te
 		require.Less(t, s.dialsOver(stall+hedge.CrowdPause), float64(processes/2))
 		require.NoError(t, s.watch(fleetLoads[0]))
 	})
+}
+
+// callTogether has each Locker try a lock at the same moment, and returns the errors and how long the slowest took.
+func callTogether(t *testing.T, lockers []*redlock.Locker, opts ...redlock.LockOption) (errs []error, slowest time.Duration) {
+	errs = make([]error, len(lockers))
+	began := time.Now()
+	var callers sync.WaitGroup
+	for i, l := range lockers {
+		callers.Go(func() {
+			var lease *redlock.Lease
+			lease, errs[i] = l.TryAcquire(t.Context(), fmt.Sprint("job", i, "-", began.UnixNano()), opts...)
+			if errs[i] == nil {
+				_ = lease.Release(t.Context()) // a short lease may have expired on a slow link
+			}
+		})
+	}
+	callers.Wait()
+	return errs, time.Since(began)
+}
+
+// fourLockers returns Lockers whose server is crowded.
+func (s *fleetStage) fourLockers() (lockers []*redlock.Locker) {
+	s.addIdleConnections(3 * crowdOfClients)
+	for range 4 {
+		lockers = append(lockers, s.locker(s.network.NewClient()))
+	}
+	return lockers
+}
+
+func TestSharedProbes_CallersInLockstepWaitOnlyForTheFirstTurn(t *testing.T) {
+	const rounds, turnPause = 5, 250 * time.Millisecond
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		lockers := s.fourLockers()
+		for range rounds {
+			errs, slowest := callTogether(t, lockers)
+			require.NoError(t, errors.Join(errs...))
+			require.Less(t, slowest, turnPause/2)
+			time.Sleep(trust.ConfirmationTTL + 2*time.Second)
+		}
+	})
+}
+
+func TestSharedProbes_AShortLeaseOnASlowLinkWaitsForNoTurn(t *testing.T) {
+	const rounds, trip = 5, 200 * time.Millisecond
+	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
+		s.master.Delay(trip)
+		s.opts = []redlock.Option{redlock.WithNodeTimeout(2 * trip)}
+		lockers := s.fourLockers()
+		callTogether(t, lockers)
+
+		for range rounds {
+			time.Sleep(trust.ConfirmationTTL + 2*time.Second)
+			errs, _ := callTogether(t, lockers, redlock.WithTTL(time.Second))
+			require.NoError(t, errors.Join(errs...))
+		}
+	})
+}
+
+// The second rest is so long that a connection check is due.
+func TestSharedProbes_ACallAfterARestFindsTheSuccessorOfADemotedMaster(t *testing.T) {
+	locktest.PrepareNetworks()
+	for _, rest := range []time.Duration{20 * time.Second, 65 * time.Second} {
+		t.Run(rest.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, end := newFleetStage(t, kindNamed(onEndpoint), time.Nanosecond)
+				defer end()
+				lockers := s.fourLockers()
+				callTogether(t, lockers)
+				time.Sleep(rest)
+
+				s.failOver()
+				s.master.Mem.Demote()
+				errs, _ := callTogether(t, lockers)
+				for _, err := range errs {
+					require.ErrorIs(t, err, redlock.ErrQuarantined, "only the successor has one")
+				}
+			})
+		})
+	}
 }

@@ -67,8 +67,8 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	b = p.newBatch()
 	b.unprobed = p.Kind == trust.Plain && p.lacksProbe(now)
 
-	recounts := p.Patience.TakeRecount(now.Mono)
-	if recounts || p.helloAt == (clock.Instant{}) || now.LongestSince(p.helloAt) > helloEvery {
+	recounts := !due.goesAhead && p.Patience.TakeRecount(now.Mono)
+	if recounts || p.isHelloDue(now) {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {

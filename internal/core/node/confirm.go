@@ -55,7 +55,8 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 		return false
 	}
 	if p.trust.Sharing().HasCompany {
-		return p.hasOldOwnProbe(now)
+		cannotWait := p.mustAwaitConfirmation(now) && p.spareTime() <= 0
+		return cannotWait || p.hasOldOwnProbe(now)
 	}
 
 	// A failed lookup of the master leaves ConfirmedAt as it is, so confirmAt spaces out the retries.

@@ -20,6 +20,11 @@ type server struct {
 	killRefused error         // why the server refuses CLIENT KILL
 }
 
+// isHelloDue reports whether the next batch with callers' calls needs a connection check.
+func (p *Pipeline) isHelloDue(now clock.Moment) bool {
+	return p.helloAt == (clock.Instant{}) || now.LongestSince(p.helloAt) > helloEvery
+}
+
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hasHello = true

@@ -10,8 +10,8 @@ import (
 )
 
 // This file decides when a pipeline reads the probe record (trust/shared.go), and when it probes by itself instead. While
-// other clients take their turns, it probes for three reasons only: the turn is its own, the record has stayed old, or its
-// last probe was long ago. Without such company it probes as confirm.go says, and the reads only look for others.
+// other clients take their turns, it probes only if the turn is its own, the record has stayed old, a call cannot wait, or
+// its last probe was long ago. Without such company it probes as confirm.go says, and the reads only look for others.
 //
 // A read travels with the callers' calls. If the confirmation has run out, as after a rest, it goes ahead of them, and
 // only acquires go along.
@@ -111,8 +111,8 @@ func (p *Pipeline) awaitRecord(now clock.Moment) Step {
 
 	var b *Batch
 	var cancelled []Result
-	if p.mayGoAhead() {
-		b, cancelled = p.buildBatch(upkeep{record: true}, now)
+	if p.mayGoAhead(now) {
+		b, cancelled = p.buildBatch(upkeep{record: true, goesAhead: true}, now)
 	} else {
 		b = p.newBatch()
 		p.addRead(b)
@@ -126,7 +126,11 @@ func (p *Pipeline) awaitRecord(now clock.Moment) Step {
 
 // mayGoAhead reports whether the queued calls may be sent with the read that is to confirm their server. An acquire may: if the
 // read fails, it runs again. Most other calls would take an old master's reply for the result.
-func (p *Pipeline) mayGoAhead() bool {
+func (p *Pipeline) mayGoAhead(now clock.Moment) bool {
+	if p.isHelloDue(now) {
+		return false // on a demoted master that check would fail the calls, before a probe has found its successor
+	}
+
 	hasDeletes := len(p.lost)+len(p.owed.of)+len(p.released.due) > 0
 	mustWait := func(c *Call) bool { return c.Op != backend.Acquire || c.retried }
 	return !hasDeletes && !slices.ContainsFunc(p.queue, mustWait)
@@ -167,22 +171,36 @@ func (p *Pipeline) noteOldRecord(last reads, now clock.Moment) (pause time.Durat
 	}
 
 	waited := now.Mono - p.reads.oldSince
-	if waited >= p.recordPatience() && !p.confirming {
+	left := p.recordPatience() - waited
+	if left <= 0 && !p.confirming {
 		p.reads.hasGivenUp = true
 	}
-	return min(max(waited, firstReadPause), maxReadPause)
+	return max(min(waited, left, maxReadPause), firstReadPause)
 }
 
 // recordPatience returns for how long the record may stay old before the pipeline probes by itself.
 func (p *Pipeline) recordPatience() time.Duration {
+	if !p.Patience.IsCrowded() {
+		return 0 // its clients' handshakes cannot overload the server
+	}
+
 	// Another client's probe takes as many round trips as our own would, and they are as slow as our last.
-	patience := min(maxProbeWait+probeTrips*p.pace.lastTrip, trust.ProbeLimit)
+	return min(maxProbeWait+probeTrips*p.pace.lastTrip, p.spareTime())
+}
+
+// spareTime returns for how long the queued calls can wait for the record, if they then need a probe after all. Their leases must
+// keep most of their validity. It is zero or negative if the probe has to begin at once.
+func (p *Pipeline) spareTime() time.Duration {
+	const trips = 1 + probeTrips + 1 // the read, the probe and the call
+	needed := trips * p.pace.rtt.least()
+
+	spare := trust.ProbeLimit
 	for _, c := range p.queue {
 		if c.Op == backend.Acquire || c.Op == backend.Extend {
-			patience = min(patience, c.TTL/4, p.Deployment.MaxTTL/4) // the lease must keep most of its validity
+			spare = min(spare, min(c.TTL, p.Deployment.MaxTTL)/4-needed)
 		}
 	}
-	return patience
+	return spare
 }
 
 // SharesProbes reports whether other clients take turns with this one to probe the node's address.

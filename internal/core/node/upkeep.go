@@ -63,7 +63,8 @@ type upkeep struct {
 	seal  bool // send a Seal call
 	check bool // send the closing check, even if no vote needs it
 
-	record bool // read the probe record, if a batch is sent (shared.go)
+	record    bool // read the probe record, if a batch is sent (shared.go)
+	goesAhead bool // the batch is sent without a confirmation, which that read is to bring
 }
 
 // dueUpkeep returns the upkeep for a batch that is built now.

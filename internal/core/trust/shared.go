@@ -143,9 +143,11 @@ func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) (confi
 	s.learnTurns(r, now)
 
 	began, isDated := s.anchor.dateOf(r, sent)
-	// An anchor is kept until it has dated a turn. Otherwise each read could be later than the turn that the next one finds.
-	isPrompt := now.LongestSince(sent) <= promptRead
-	if r.series != s.anchor.series || (isDated && isPrompt) {
+
+	// An anchor is kept until it has dated a recent turn. Otherwise each read could be later than the turn that the next one finds.
+	isRecent := r.now-r.reached <= (ConfirmationTTL / 2).Microseconds()
+	hasServed := isDated && isRecent && now.LongestSince(sent) <= promptRead
+	if r.series != s.anchor.series || hasServed {
 		s.anchor = anchor{series: r.series, time: r.now, sent: sent}
 	}
 	if !isDated || now.LongestSince(began) > ConfirmationTTL {
