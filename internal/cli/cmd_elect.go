@@ -20,6 +20,7 @@ type electCmd struct {
 	MaxTerm     duration  `help:"Stop the command after this time, and campaign again." default:"0s" placeholder:"D" name:"max-term"`
 	Label       string    `help:"The text that identifies this leader in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 	StopTimeout *duration `help:"How long processes left behind by the command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
+	CommandOnly bool      `help:"Forward signals to the command alone, and not to its children: for a program that stops or reloads its own workers, such as Celery or gunicorn. A lost lease still stops every process." name:"signal-command-only"`
 
 	ExitLost   int `help:"Exit code when the command has exited by itself, but the lease turns out to be lost. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig int `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
@@ -44,7 +45,7 @@ func (c *electCmd) Run(a *app) error {
 
 	// A term is supervised like a run. Leftover processes are stopped, or they would work beside the next leader.
 	r := &runCmd{
-		Name: c.Name, Grace: c.Grace, Label: c.Label, StopTimeout: c.StopTimeout, rest: supervise.StopRest,
+		Name: c.Name, Grace: c.Grace, Label: c.Label, StopTimeout: c.StopTimeout, CommandOnly: c.CommandOnly, rest: supervise.StopRest,
 		ExitHeld: exitHeld, ExitNoQuorum: exitNoQuorum, ExitLost: c.ExitLost, ExitConfig: c.ExitConfig,
 	}
 	if err := r.check(a); err != nil {

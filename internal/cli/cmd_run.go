@@ -41,6 +41,7 @@ type runCmd struct {
 	Fair        bool      `help:"Grant the lock in FIFO order among all hosts that use --fair."`
 	All         bool      `help:"Hold the lock until all processes that the command started have exited, too."`
 	StopTimeout *duration `help:"How long processes left behind by a stopped command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. By default 30s, or no limit with --all." placeholder:"D" name:"stop-timeout"`
+	CommandOnly bool      `help:"Forward signals to the command alone, and not to its children: for a program that stops or reloads its own workers, such as Celery or gunicorn. A lost lease still stops every process." name:"signal-command-only"`
 	Verbose     bool      `help:"Log when the lock is acquired and released." short:"v"`
 	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run. A start that is dropped because of a wrong time zone is still reported." short:"q"`
 	Shared      bool      `help:"Acquire a read lock, shared with other runs that use --shared. A run without this flag is exclusive. A read lock has no label, and REDLOCK_FENCE is empty."`
@@ -372,7 +373,7 @@ const stopTimeout = 30 * time.Second
 
 // rules returns the flags' rules for ending the job.
 func (c *runCmd) rules() supervise.Rules {
-	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout}
+	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout, CommandOnly: c.CommandOnly}
 	// With --all the remaining processes are part of the work. Like the command, they may take any time to stop.
 	if c.All {
 		r.Rest = supervise.AwaitRest

@@ -373,3 +373,17 @@ func TestTerminalFollowsTheCommandsGroup(t *testing.T) {
 		c.sees("> ")
 	}
 }
+
+// A command that handles TTIN goes on. A child that it has suspended earlier is no sign that the signal was to stop the job.
+func TestRun_GoesOnIfTheCommandHandlesAStopSignalBesideASuspendedChild(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	text := "sleep 100 & child=$!; kill -STOP $child; trap 'sleep 1; kill -KILL $child; exit 7' TTIN; echo $$; while :; do sleep 0.01; done"
+	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, text))
+	startAndReadPID(t, cmd)
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))
+	require.Eventually(t, func() bool { return hasExited(cmd.Process.Pid) }, waitFor, tick)
+	_ = cmd.Wait()
+	require.Equal(t, 7, cmd.ProcessState.ExitCode())
+}

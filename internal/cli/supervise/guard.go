@@ -12,6 +12,8 @@ import (
 // processTree is the guard's interface to the job, so that tests can replace it. See job for the methods.
 type processTree interface {
 	signal(sig syscall.Signal)
+	signalCommand(sig syscall.Signal)
+	suspend(sig syscall.Signal)
 	terminate(sig syscall.Signal, r reach)
 	assume(sig syscall.Signal)
 	terminateRest(r reach)
@@ -143,16 +145,27 @@ func (g *guard) passSignals() {
 	}
 
 	for _, sig := range pass {
-		if !IsTermination(sig) {
-			g.tree.signal(sig)
-			continue
-		}
-
-		// Daemons get the signal only with AwaitRest, where they are part of the work.
-		g.tree.terminate(sig, g.Rest == AwaitRest)
+		g.forward(sig)
 		if sig == syscall.SIGHUP {
 			g.hangupUntil = g.now() + holdBack // the command's time to exit begins anew
 		}
+	}
+}
+
+// forward sends the job a signal that was meant for the command.
+func (g *guard) forward(sig syscall.Signal) {
+	switch {
+	case isStop(sig) && g.exited:
+		// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
+	case g.CommandOnly && !g.exited:
+		g.tree.signalCommand(sig)
+	case isStop(sig):
+		g.tree.suspend(sig)
+	case IsTermination(sig):
+		// Daemons get the signal only with AwaitRest, where they are part of the work.
+		g.tree.terminate(sig, g.Rest == AwaitRest)
+	default:
+		g.tree.signal(sig)
 	}
 }
 

@@ -35,6 +35,9 @@ func (s *fakeJob) running(r reach) bool {
 	return !s.exited || s.workers || s.daemon && r == withDaemons
 }
 
+func (s *fakeJob) signalCommand(sig syscall.Signal) { s.note(sig.String()+" command", butDaemons) }
+func (s *fakeJob) suspend(sig syscall.Signal)       { s.note(sig.String(), butDaemons) }
+
 func (s *fakeJob) terminate(sig syscall.Signal, r reach) {
 	s.note(sig.String(), r)
 	s.clock += s.slow
@@ -100,6 +103,7 @@ func TestHowAJobEnds(t *testing.T) {
 		s.workers = false
 		s.daemon = false
 	}
+	commandOnly := func(s *fakeJob) { s.CommandOnly = true }
 	startsLate := func(s *fakeJob) { s.relay.began = time.Second }
 	for name, c := range map[string]struct {
 		rest Rest
@@ -131,6 +135,11 @@ func TestHowAJobEnds(t *testing.T) {
 		"TERM by systemd":          {at: events{1: receives(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
 		"TERM that killed it":      {at: events{1: receives(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
 		"a second TERM":            {at: events{1: receives(byBoth, term, cont), 3: receives(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
+
+		"command only: a stop":   {at: events{0: commandOnly, 1: receives(bySupervisor, term), 2: ends(0, true, false)}, want: "[terminated command 1.05s rest 2.1s killed 32.25s over 32.25s]"},
+		"command only: a reload": {at: events{0: commandOnly, 1: receives(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup command 1.05s over 9.1s]"},
+		"command only: lost":     {at: events{0: commandOnly, 1: func(s *fakeJob) { s.deadline.cut = true }}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
+		"command only: after it": {rest: AwaitRest, at: events{0: commandOnly, 1: ends(0, true, false), 2: receives(bySupervisor, term), 3: gone}, want: "[terminated all 2.05s rest all 2.05s over 3s]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := play(c.rest, c.at)

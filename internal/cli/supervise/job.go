@@ -30,7 +30,7 @@ type job struct {
 	command        int                    // the command's PID; 0 once it is reaped
 	status         syscall.WaitStatus     // the command's status, once it is reaped
 	group          int                    // the command's process group at the last poll
-	signalled      map[int]syscall.Signal // the process groups that were asked to terminate, each with the signal
+	signalled      map[int]syscall.Signal // the process groups that are to terminate, each with its signal; 0 if it got none
 	namesElsewhere []string               // the signalled programs that are listed in elsewhere
 
 	childless bool // the last reap found no children
@@ -119,14 +119,15 @@ func (j *job) groups() []int {
 	return []int{os.Getpid(), j.command}
 }
 
-// children returns the watchdog's children. A child that was asked to terminate does not count as a daemon, even if the
-// same signal has orphaned it.
+// children returns the watchdog's children. A child that is to terminate does not count as a daemon, even if the signal
+// has orphaned it.
 func (j *job) children(r reach) []int {
 	ours, _ := unix.Getsid(0)
 	return slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool {
 		session, _ := unix.Getsid(pid)
 		group, _ := syscall.Getpgid(pid)
-		isDaemon := pid != j.command && session != ours && j.signalled[group] == 0
+		_, isToTerminate := j.signalled[group]
+		isDaemon := pid != j.command && session != ours && !isToTerminate
 		return r == butDaemons && isDaemon
 	})
 }
@@ -152,6 +153,40 @@ func (j *job) running(r reach) bool {
 func (j *job) signal(sig syscall.Signal) {
 	for _, group := range j.groups() {
 		_ = syscall.Kill(-group, sig)
+	}
+}
+
+// signalCommand sends a signal to the command alone, which must not have been reaped. A termination signal is followed by
+// SIGCONT, as in terminate.
+func (j *job) signalCommand(sig syscall.Signal) {
+	if !IsTermination(sig) {
+		_ = syscall.Kill(j.command, sig)
+		return
+	}
+
+	// A worker in a session of its own would pass for a daemon once the command has exited, and run on without the lock.
+	for _, p := range j.processes(butDaemons) {
+		if _, isKnown := j.signalled[p.group]; !isKnown {
+			j.signalled[p.group] = 0
+		}
+	}
+
+	_ = syscall.Kill(j.command, sig)
+	_ = syscall.Kill(j.command, syscall.SIGCONT)
+}
+
+// suspend sends a stop signal to the command's process group. If the command handles the signal, it may mean something
+// else, such as "add a worker". It then spares the processes that it would stop, for which the command would wait forever.
+func (j *job) suspend(sig syscall.Signal) {
+	if command, _ := processOf(j.command); !command.handles(sig) {
+		j.signal(sig)
+		return
+	}
+
+	for _, p := range j.processes(butDaemons) {
+		if slices.Contains(j.groups(), p.group) && p.handles(sig) {
+			_ = p.signal(sig)
+		}
 	}
 }
 

@@ -15,7 +15,8 @@ type order struct {
 	Cut     bool           // the lease is lost or no longer wanted
 	Start   *launch        // the command to start; set in the first order
 	Heard   syscall.Signal // a signal that the supervisor received, to be forwarded to the job
-	Control syscall.Signal // a job control signal, to be sent to the command's process group immediately
+	Urgent  syscall.Signal // a job control signal that the supervisor received, to be forwarded immediately
+	Control syscall.Signal // the supervisor's own job control signal, to be sent to the command's process group immediately
 }
 
 // launch describes the command for the watchdog to start. It is not passed on the watchdog's command line, where a

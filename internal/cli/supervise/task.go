@@ -21,11 +21,12 @@ type Command struct {
 	Quiet   bool          // omit the notices about a slow stop
 }
 
-// Rules say how a job ends.
+// Rules say how a job is signalled, and how it ends.
 type Rules struct {
 	Grace       time.Duration // how long before the lease expires the job gets SIGTERM
 	Rest        Rest
 	StopTimeout time.Duration // how long remaining processes have to exit before they are killed; 0 for no limit
+	CommandOnly bool          // while the command runs, it alone gets the forwarded signals
 }
 
 // Rest says what happens to the processes that remain when the command has exited by itself.

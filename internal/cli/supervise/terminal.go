@@ -129,34 +129,35 @@ func (c *command) leaveTerminal() {
 	}
 }
 
-// passJobControl handles a job control signal that this process received from a shell or the terminal.
+// passJobControl handles a job control signal that this process received from the terminal, a shell or kill(1).
 func (c *command) passJobControl(s syscall.Signal) {
 	wantsTerminal := s == syscall.SIGTTIN || s == syscall.SIGTTOU
-	if c.front && wantsTerminal {
+	if c.front && wantsTerminal && !isAloneInGroup() {
 		// Another process of the pipeline is asking for the terminal. The terminal has stopped it, so it is resumed.
 		c.setForeground(false)
 		_ = syscall.Kill(0, syscall.SIGCONT)
 		return
 	}
 
-	c.control(s)
+	c.send(order{Urgent: s})
 	// The watchdog usually reports the stop. isStuck describes the case in which it cannot. The delay gives an ordinary
 	// command time to stop first.
 	if s != syscall.SIGCONT {
 		time.AfterFunc(4*signalSkew, func() {
-			if c.isStuck() {
+			if c.isStuck(s) {
 				trySend(c.stopped, s)
 			}
 		})
 	}
 }
 
-// isStuck reports whether the command is running while another process of its group is stopped. That happens if Ctrl-Z
-// stops a child that dash is just starting: dash waits for it in the kernel and never stops, so no stop is reported.
-func (c *command) isStuck() bool {
+// isStuck reports whether the signal by has stopped a process of the command's group, but not the command, although it
+// should. That happens if Ctrl-Z stops a child that dash is just starting: dash waits for it in the kernel and never stops,
+// so no stop is reported.
+func (c *command) isStuck(by syscall.Signal) bool {
 	rest := descendants(c.watchdog.Process.Pid, childrenOf(c.watchdog.Process.Pid))
 	return slices.ContainsFunc(rest, func(p process) bool { return p.group == c.group && p.stopped }) &&
-		slices.ContainsFunc(rest, func(p process) bool { return p.pid == c.pid && !p.stopped })
+		slices.ContainsFunc(rest, func(p process) bool { return p.pid == c.pid && !p.stopped && !p.handles(by) })
 }
 
 // pause handles a stop of the command by the signal by, and reports whether the lease is still valid. If the command
@@ -166,7 +167,8 @@ func (c *command) isStuck() bool {
 func (c *command) pause(by syscall.Signal) bool {
 	c.moveTerminal()
 
-	wantsTerminal := by == syscall.SIGTTIN || by == syscall.SIGTTOU
+	// Without a terminal, these signals come from kill(1), and are ordinary stops.
+	wantsTerminal := c.tty >= 0 && (by == syscall.SIGTTIN || by == syscall.SIGTTOU)
 	hadTerminal := c.front
 	switch {
 	case wantsTerminal && c.hasTerminal(), wantsTerminal && !hadTerminal && foreground(c.tty):
@@ -192,8 +194,7 @@ func (c *command) pause(by syscall.Signal) bool {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
 		// Without redlock the terminal would have signalled our whole process group, so pass the stop on to it.
-		stoppedByTerminal := wantsTerminal && c.tty >= 0
-		c.suspend(hadTerminal || stoppedByTerminal, by)
+		c.suspend(hadTerminal || wantsTerminal, by)
 	}
 
 	// If the lease has ended meanwhile, the command is not resumed: another process may hold the lock.

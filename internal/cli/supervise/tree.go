@@ -20,6 +20,7 @@ type process struct {
 	name               string // empty if /proc hides the process from this user
 	began              uint64 // the start time in ticks since boot, which distinguishes processes with the same PID
 	ignored            uint64 // a bit mask of ignored signals
+	caught             uint64 // a bit mask of the signals that have a handler
 	exiting            bool   // the process is exiting, so its children may already be reparented
 	ended              bool   // the process is a zombie
 	stopped            bool
@@ -34,6 +35,9 @@ func (p process) String() string {
 }
 
 func (p process) ignores(sig syscall.Signal) bool { return p.ignored>>(sig-1)&1 == 1 }
+
+// handles reports whether p has replaced the default action of a signal.
+func (p process) handles(sig syscall.Signal) bool { return (p.ignored|p.caught)>>(sig-1)&1 == 1 }
 
 // signal sends signals to p, and never to a later process with the same PID. The caller must be the goroutine that reaps
 // this process's children.

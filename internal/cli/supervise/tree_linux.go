@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -53,15 +54,32 @@ func processOf(pid int) (p process, ok bool) {
 	return parseStat(pid, stat)
 }
 
+// isAloneInGroup reports whether /proc shows that this process is the only member of its process group.
+func isAloneInGroup() bool {
+	entries, err := os.ReadDir("/proc")
+	if err != nil || !treeVisible() {
+		return false
+	}
+
+	return !slices.ContainsFunc(entries, func(entry os.DirEntry) bool {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == os.Getpid() {
+			return false
+		}
+		group, err := syscall.Getpgid(pid)
+		return err == nil && group == syscall.Getpgrp()
+	})
+}
+
 // parseStat parses the fields that proc_pid_stat(5) describes. The process name may contain anything, even ") ".
 func parseStat(pid int, stat []byte) (p process, ok bool) {
 	open, closed := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
 	fields := strings.Fields(string(stat[closed+1:]))
-	if open < 0 || closed < open || len(fields) < 31 {
+	if open < 0 || closed < open || len(fields) < 32 {
 		return p, false
 	}
 
-	// n is a field's number in the manual. fields begins with number 3, and its 31st is number 33, the last one needed.
+	// n is a field's number in the manual. fields begins with number 3, and its 32nd is number 34, the last one needed.
 	field := func(n int) uint64 {
 		v, _ := strconv.ParseUint(fields[n-3], 10, 64)
 		return v
@@ -79,7 +97,7 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 	isFirstThreadDead := fields[0] == "Z" || fields[0] == "X"
 	threads := field(20)
 	return process{
-		pid: pid, name: name, parent: int(field(4)), group: int(field(5)), began: field(22), ignored: field(33),
+		pid: pid, name: name, parent: int(field(4)), group: int(field(5)), began: field(22), ignored: field(33), caught: field(34),
 		exiting: field(9)&exiting != 0, stopped: fields[0] == "T",
 		ended: isFirstThreadDead && threads <= 1, // other threads may outlive the first
 	}, true

@@ -183,8 +183,11 @@ func (w *watchdog) obey(o order) {
 	if o.Heard != 0 {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
+	if o.Urgent != 0 {
+		w.guard.forward(o.Urgent)
+	}
 
-	// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
+	// After the command's exit nothing is stopped; guard.forward says why.
 	isForLiveCommand := o.Control != 0 && !w.guard.exited
 	if o.Control == syscall.SIGCONT || isForLiveCommand {
 		w.job.signal(o.Control)
@@ -207,7 +210,8 @@ func (w *watchdog) poll() {
 	w.guard.commandEnded(w.job.status)
 	sig := w.guard.fatal
 	isKeyboardSignal := sig == syscall.SIGINT || sig == syscall.SIGQUIT
-	if isKeyboardSignal && w.jobInFront() {
+	wasSentToUs := sig == w.guard.askedBy // so perhaps only the command got it
+	if isKeyboardSignal && !wasSentToUs && w.jobInFront() {
 		// The terminal sent the signal to the whole group, so terminateRest must not send a second one.
 		w.job.signalled[w.job.group] = sig
 	}
