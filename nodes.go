@@ -52,6 +52,7 @@ func NodeOver(d backend.Dialer) Node {
 //	redis+endpoint://host:port/db                an Endpoint: an address that follows a failover
 //	rediss+endpoint://host:port/db?…             the same over TLS
 //	redis+sentinel://h1:26379,h2,h3/name?db=1    a Sentinel group by master name, one vote; default port 26379
+//	redis+sentinel://h1:26379,h2,h3/name/1       the same, with the database in the path
 //	rediss+sentinel://h1,h2,h3/name?…            the same over TLS
 //	redis+cluster://host:port,host:port?votes=3  votes on a Redis Cluster; 3 by default
 //	rediss+cluster://host:port,host:port?…       the same over TLS

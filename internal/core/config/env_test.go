@@ -51,7 +51,8 @@ func TestSplitNodes(t *testing.T) {
 }
 
 func FuzzSplit(f *testing.F) {
-	for _, s := range []string{"a:1,b:2", "redis://u:p,w@h:1,h2:2", "redis+sentinel://a:1,b:2/n,c:1", ",,", "", "a\r\n b,\n", "REDIS://:p\n@a,REDIS://b", "cluster://a,\nb\n,c"} {
+	for _, s := range []string{"a:1,b:2", "redis://u:p,w@h:1,h2:2", "redis+sentinel://a:1,b:2/n,c:1", ",,", "", "a\r\n b,\n", "REDIS://:p\n@a,REDIS://b", "cluster://a,\nb\n,c",
+		"redis+sentinel://a,b/n/1,c", "redis:///run/a.sock/1,b:2"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {

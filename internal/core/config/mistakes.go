@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -55,6 +56,16 @@ func foreignAdvice(text string) string {
 // parameter does not count.
 var unescapedPassword = regexp.MustCompile(`^[^?]*([/# "<>^{|}\\\x60]|%(.?[^0-9A-Fa-f]))[^?]*@|^[^?]*\?[^=]*@|^[^?]*%.?@`)
 
+// socketPath matches the text after a scheme if it has no host and a path that is no database number, or if its path has
+// the usual name of a socket.
+var socketPath = regexp.MustCompile(`^([^/?]*@)?/[^?]*[^0-9/?]|^[^?]*/[^?]*\.sock(et)?([/?]|$)`)
+
+// isTCPServer reports whether the scheme of s is that of one server on TCP, whose path can only be a database number.
+func isTCPServer(s string) bool {
+	scheme, _ := splitScheme(s)
+	return scheme == "" || slices.Contains(serverSchemes, scheme) || Kind(s) == kindEndpoint
+}
+
 // likelyCause returns the mistake that probably made the address s fail with err, or else err. It only rewords a
 // failure of Parse, whose own error would blame the host, port or database that a part of the password was taken for.
 func likelyCause(s string, err error) error {
@@ -68,6 +79,9 @@ func likelyCause(s string, err error) error {
 	case scheme != "unix" && !errors.Is(err, errScheme) && unescapedPassword.MatchString(rest):
 		return errors.New("has a character in its password that means something else in a URL; " + encodeAdvice +
 			", or leave the password out and give password_file=FILE")
+	case isTCPServer(s) && socketPath.MatchString(rest):
+		return errors.New("seems to have the path of a socket; write unix:///path/to/socket, " +
+			"or with a login and a database unix://user:password@/path/to/socket?db=1")
 	}
 	return err
 }

@@ -30,6 +30,17 @@ func TestAMistakenAddressIsToldWhatToWrite(t *testing.T) {
 			"redis://:SEC/RET@h", "redis://u:12/RET@h", "redis://u:SEC#RET@h", "redis://u:12?RET@h", "redis://:SEC%RET@h", "redis://:SEC%@h", "redis://:SEC RET@h",
 			"redis://:S@SEC/RET@h", "u:SEC/RET@h:1", "redis+sentinel://:SEC/RET@h/m", "redis+cluster://:SEC#RET@h",
 		},
+		"unix://user:password@/path/to/socket?db=1": {
+			"redis:///run/redis.sock", "redis:///run/redis.sock/", "redis:///run/redis.sock/1", "redis:///run/redis.sock?db=1", "redis:///run/redis",
+			"redis://u:SECRET@/run/redis.sock", "redis://SECRET@/run/redis/1", "rediss:///run/redis.sock", "valkey:///run/valkey.sock",
+			"redis+endpoint:///run/redis.sock", "redis://localhost/run/redis.sock", "redis:/run/redis.sock",
+		},
+		"has no host":               {"redis:///1", "redis:///1/?protocol=3", "redis+sentinel:///m"},
+		"not a non-negative number": {"redis://h/one", "redis://h.sock/one", "unix:///run/redis.sock?db=one", "redis+sentinel://h/m/1?db=one"},
+		"write /name or /name/1": {
+			"redis+sentinel://h/m/SECRET", "redis+sentinel://h/m/1/2", "redis+sentinel://h/m//1", "redis+sentinel://h/m/-1", "redis+sentinel://h/m%2f1",
+		},
+		"another in the parameter db": {"redis+sentinel://h/m/1?db=2", "redis+sentinel://h/m/0?db=1", "rediss+sentinel://:SECRET@h,g/m/1?db=0"},
 		"REST API":                    {"https://h", "https://:SECRET@h/"},
 		"unix:///path":                {"/run/redis.sock", "unix://run/redis.sock"},
 		"redis:// (for tcp://)":       {"tcp://h:1", "tls://:SEC/RET@h:1", "redis-sentinel://SECRET@h,g/0#m"},
@@ -64,21 +75,22 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 	}
 
 	for list, want := range map[string]server{
-		"h":                     {addr: "h:6379"},
-		" h:1 \n":               {addr: "h:1"},
-		"::1":                   {addr: "[::1]:6379"},
-		"[::1]:1":               {addr: "[::1]:1"},
-		"redis://h/":            {addr: "h:6379"},
-		"redis://h/2/":          {addr: "h:6379", db: 2},
-		"valkey://h/0":          {addr: "h:6379"},
-		"valkeys://:p@h:1":      {addr: "h:1", password: "p", tls: true},
-		"redis://default:p@h":   {addr: "h:6379", user: "default", password: "p"},
-		"redis://u@h":           {addr: "h:6379", user: "u"},
-		"redis://:a@b:c,d+e=@h": {addr: "h:6379", password: "a@b:c,d+e="},
-		"u:p,a=b@h":             {addr: "h:6379", user: "u", password: "p,a=b"},
-		"redis://:%2F%23%25@h":  {addr: "h:6379", password: "/#%"},
-		"unix:///a -b c.sock":   {addr: "/a -b c.sock"},
-		"redis://h?family=6":    {addr: "h:6379"},
+		"h":                               {addr: "h:6379"},
+		" h:1 \n":                         {addr: "h:1"},
+		"::1":                             {addr: "[::1]:6379"},
+		"[::1]:1":                         {addr: "[::1]:1"},
+		"redis://h/":                      {addr: "h:6379"},
+		"redis://h/2/":                    {addr: "h:6379", db: 2},
+		"unix://u:p@/path/to/socket?db=1": {addr: "/path/to/socket", user: "u", password: "p", db: 1},
+		"valkey://h/0":                    {addr: "h:6379"},
+		"valkeys://:p@h:1":                {addr: "h:1", password: "p", tls: true},
+		"redis://default:p@h":             {addr: "h:6379", user: "default", password: "p"},
+		"redis://u@h":                     {addr: "h:6379", user: "u"},
+		"redis://:a@b:c,d+e=@h":           {addr: "h:6379", password: "a@b:c,d+e="},
+		"u:p,a=b@h":                       {addr: "h:6379", user: "u", password: "p,a=b"},
+		"redis://:%2F%23%25@h":            {addr: "h:6379", password: "/#%"},
+		"unix:///a -b c.sock":             {addr: "/a -b c.sock"},
+		"redis://h?family=6":              {addr: "h:6379"},
 		"rediss://h/1?protocol=3&dial_timeout=3s&pool_size=9": {addr: "h:6379", db: 1, tls: true},
 	} {
 		urls := config.Split(list)
@@ -92,6 +104,35 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 	a, err := config.Parse("sentinel://h/m/?protocol=3")
 	require.NoError(t, err)
 	require.Equal(t, "m", a.Group.MasterName)
+}
+
+func TestParse_ReadsAGroupsDatabaseFromItsPath(t *testing.T) {
+	type group struct {
+		master, password string
+		db               int
+	}
+
+	for list, want := range map[string]group{
+		"redis+sentinel://h/m/1":                            {master: "m", db: 1},
+		"redis+sentinel://h:1,g:2/m/12/":                    {master: "m", db: 12},
+		"redis+sentinel://h/m/0":                            {master: "m"},
+		"redis+sentinel://h/m/1?db=1":                       {master: "m", db: 1},
+		"redis+sentinel://h/m/1?db=":                        {master: "m", db: 1},
+		"rediss+sentinel://u:a%2Fb@h,g/m/1?server_name=x":   {master: "m", password: "a/b", db: 1},
+		"valkey+sentinel://:p@h/m/1?sentinel_password=a%2F": {master: "m", password: "p", db: 1},
+
+		// A number alone is the master's name.
+		"redis+sentinel://h/1":      {master: "1"},
+		"redis+sentinel://h//1":     {master: "1"},
+		"redis+sentinel://h/1?db=2": {master: "1", db: 2},
+	} {
+		urls := config.Split(list + ",other:6379")
+		require.Len(t, urls, 2, list)
+
+		a, err := config.Parse(urls[0])
+		require.NoError(t, err, list)
+		require.Equal(t, want, group{a.Group.MasterName, a.Group.Password, a.Group.DB}, list)
+	}
 }
 
 // Credentials and a socket's path may contain what marks another program's form.

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -16,13 +17,10 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 		return err
 	}
 
-	opt := &redis.FailoverOptions{SentinelAddrs: list.addrs, MasterName: pathOf(list.first)}
-	if opt.MasterName == "" || strings.Contains(opt.MasterName, "/") {
-		return errors.New("has no master name; write redis+sentinel://h1,h2,h3/name, and a database as ?db=1")
-	}
-	// A comma here usually means that further nodes were not split off.
-	if strings.Contains(opt.MasterName, ",") {
-		return errors.New("has a comma in the master's name; give every node as an address of its own")
+	opt := &redis.FailoverOptions{SentinelAddrs: list.addrs}
+	opt.MasterName, opt.DB, err = takeMaster(list.first, list.params)
+	if err != nil {
+		return err
 	}
 
 	opt.Username, opt.Password = credentials(list.first)
@@ -31,12 +29,6 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	if err != nil {
 		return err
 	}
-
-	opt.DB, err = databaseNumber(params["db"])
-	if err != nil {
-		return err
-	}
-	delete(params, "db")
 
 	opt.SentinelUsername = own["username"]
 	opt.SentinelPassword = own["password"]
@@ -62,6 +54,38 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	a.Group = opt
 	a.SentinelTLS, a.OwnTLS, err = parseSentinelTLS(own, secure)
 	return err
+}
+
+// takeMaster returns the master's name and the database of a group's URL, and removes db from params. The database may
+// be that parameter, or follow the name in the path, as in /name/1.
+func takeMaster(u *url.URL, params map[string]string) (name string, db int, err error) {
+	path := pathOf(u)
+	if path == "" {
+		return "", 0, errors.New("has no master name; write redis+sentinel://h1,h2,h3/name, and a database as /name/1")
+	}
+	// A comma here usually means that further nodes were not split off.
+	if strings.Contains(path, ",") {
+		return "", 0, errors.New("has a comma in the master's name; give every node as an address of its own")
+	}
+
+	param := params["db"]
+	delete(params, "db")
+	db, err = databaseNumber(param)
+	name, number, hasNumber := strings.Cut(path, "/")
+	if err != nil || !hasNumber {
+		return name, db, err
+	}
+
+	// An encoded slash belongs to the name, so /a%2F1 must not lead to database 1 of the master "a".
+	isEncoded := strings.Contains(strings.ToUpper(u.RawPath), "%2F")
+	inPath, err := databaseNumber(number)
+	if err != nil || isEncoded {
+		return "", 0, errors.New("has a path that is no master name, and no name with a database number; write /name or /name/1")
+	}
+	if param != "" && db != inPath {
+		return "", 0, errors.New("has one database in its path and another in the parameter db; leave out one of them")
+	}
+	return name, inPath, nil
 }
 
 // splitSentinelParams separates the sentinel_ parameters from the rest. They are returned in own, without that prefix.
