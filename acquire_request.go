@@ -109,10 +109,14 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 	}
 	if r.outer != nil && !r.opts.reentry {
 		return &ConfigError{"name", strconv.Quote(r.name), "is held by the lease in this context, so acquiring it would wait for itself; " +
-			"allow it (WithReentry), use that lease (FromContext), or a context without it"}
+			"in the holder's goroutine, allow it (WithReentry) or use that lease (FromContext); " + otherGoroutineAdvice}
 	}
 	return nil
 }
+
+// otherGoroutineAdvice ends the errors of a call that would wait for itself. A goroutine that shared the lease instead
+// would run beside the holder.
+const otherGoroutineAdvice = "in another goroutine, wait your turn under context.Background(), and do not let the holder wait for that goroutine"
 
 // lockNames returns the names of all locks that the call wants.
 func (r *request) lockNames() []string {

@@ -464,6 +464,26 @@ func ExampleWithReentry() {
 	// <nil>
 }
 
+// A goroutine that needs the holder's lock waits for it, under a context that does not carry the lease.
+func ExampleWithReentry_goroutine() {
+	locker, _ := example(redlock.WithReentry())
+	defer locker.Close()
+	ctx := context.Background()
+	send := func(context.Context) error { fmt.Println("sending"); return nil }
+	sent := make(chan error, 1)
+
+	err := locker.Do(ctx, "invoice:42", func(context.Context) error {
+		go func() { sent <- locker.Do(context.Background(), "invoice:42", send) }() // waits for the holder
+		fmt.Println("writing")
+		return nil
+	})
+	fmt.Println(err, <-sent)
+	// Output:
+	// writing
+	// sending
+	// <nil> <nil>
+}
+
 // The printer cannot check fencing tokens, so after a crash it gets a minute to finish what the old holder sent.
 func ExampleWithCrashPause() {
 	locker, _ := example()

@@ -532,6 +532,10 @@ const defaultQueueCapacity = 10_000
 // nested lease. Without the option such a call fails at once, since it would wait for itself. A context carries a
 // lease if it derives from [Lease.Context] or from the context that [Locker.Do] passes to its function.
 //
+// Reentry follows the context, not the goroutine, so a goroutine that is given such a context runs beside the holder.
+// That includes a context from [context.WithoutCancel]. To make the goroutine wait for the lock, derive its context from
+// [context.Background]. The holder must then not wait for that goroutine.
+//
 // A nested lease costs no round trip. It shares the token, TTL, renewal, label and validity of the outer lease; options
 // that ask for other values are ignored, with a warning in the log. The call returns a *[ConfigError] if it asks for a
 // [WithMinHold], [WithMaxHold], [WithCrashPause] or [WithFencing] that the outer lease does not have, or is a job

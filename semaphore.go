@@ -120,7 +120,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 		return nil, &ConfigError{
 			What: "semaphore", Value: fmt.Sprintf("%q of %d", s.name, carried),
 			Rule: "all of its permits are held by the context, so acquiring one would wait for itself; " +
-				"allow it (WithReentry), raise n, or use a context without them",
+				"in the holder's goroutine, allow it (WithReentry) or raise n; " + otherGoroutineAdvice,
 		}
 	}
 

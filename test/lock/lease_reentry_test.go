@@ -26,6 +26,50 @@ func TestAcquire_RefusesToNestWithoutWithReentry(t *testing.T) {
 	})
 }
 
+// The refusal of a nested call advises a goroutine to use context.Background(), which keeps it out while the holder works.
+func TestWithReentry_KeepsOutAGoroutineThatFollowsTheAdvice(t *testing.T) {
+	type doFunc func(context.Context, func(context.Context) error, ...redlock.LockOption) error
+	const work = time.Second
+
+	for kind, doOf := range map[string]func(*redlock.Locker) doFunc{
+		"lock": func(l *redlock.Locker) doFunc {
+			return func(ctx context.Context, fn func(context.Context) error, opts ...redlock.LockOption) error {
+				return l.Do(ctx, "x", fn, opts...)
+			}
+		},
+		"semaphore": func(l *redlock.Locker) doFunc { return redlock.NewSemaphore(l, "x", 1).Do },
+	} {
+		t.Run(kind, func(t *testing.T) {
+			inWorld(t, setup{}, func(t *testing.T, w *world) {
+				do := doOf(w.locker())
+
+				// overlaps reports whether a goroutine gets in while the holder that started it still works.
+				overlaps := func(derive func(context.Context) context.Context, opts ...redlock.LockOption) (both bool) {
+					var entered atomic.Bool
+					enter := func(context.Context) error { entered.Store(true); return nil }
+					done := make(chan error, 1)
+					require.NoError(t, do(t.Context(), func(ctx context.Context) error {
+						go func() { done <- do(derive(ctx), enter, opts...) }()
+						time.Sleep(work)
+						both = entered.Load()
+						return nil
+					}))
+					require.NoError(t, <-done)
+					return both
+				}
+				background := func(context.Context) context.Context { return context.Background() }
+
+				refusal := do(t.Context(), func(ctx context.Context) error { return do(context.WithoutCancel(ctx), nothing) })
+				requireError(t, refusal, redlock.ErrConfig, "in another goroutine, wait your turn under context.Background()")
+
+				require.False(t, overlaps(background))
+				require.False(t, overlaps(background, redlock.WithReentry()))
+				require.True(t, overlaps(context.WithoutCancel, redlock.WithReentry()), "the manual warns of this")
+			})
+		})
+	}
+}
+
 // A second lock of the same name by the same client waits as anybody's would, or
 // is refused at once where it would wait for itself. It touches the first lease
 // in neither case.
