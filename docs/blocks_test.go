@@ -81,7 +81,7 @@ func notRun(text string, headings []string) []shellBlock {
 // A page that gets a shell block needs a test that runs it. TestReadme and TestGettingStarted run
 // all blocks of their pages, new ones too.
 func TestStyleShellBlocksAreRun(t *testing.T) {
-	run := map[string][]string{"command-line": {bareDebian}, "chaos-testing": {firstChaosRun}}
+	run := map[string][]string{"command-line": {bareDebian, pipelineSteps}, "chaos-testing": {firstChaosRun}}
 	for _, c := range recipes {
 		run[c.page] = append(run[c.page], c.heading)
 	}
