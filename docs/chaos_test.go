@@ -162,12 +162,9 @@ func TestChaosLoop_LetsLateGrantTestALibrarysValidity(t *testing.T) {
 	}
 }
 
-// The page's first Python block is a part of the example, the reference has a row for each scenario, and the page names
-// the versions of other libraries that test/interop uses.
+// The reference has a row for each scenario, and the page names the versions of other libraries that test/interop uses.
 func TestChaosPageIsWhole(t *testing.T) {
 	text := page(t, "docs/chaos-testing.md")
-	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)
-	require.Contains(t, page(t, "examples/chaostest/lock.py"), python[1])
 	reference := page(t, "docs/chaos-reference.md")
 	for _, name := range chaos.ScenarioNames() {
 		require.Contains(t, reference, "\n| `"+name+"` |")

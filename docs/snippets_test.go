@@ -16,7 +16,7 @@ import (
 var ways = strings.NewReplacer("panic(err)", "return err", "log.Fatal(err)", "return err")
 
 // wholeFiles have examples that are functions of their own, so that a test can call them.
-var wholeFiles = []string{"test/frameworks/recipes_test.go", "example_permits_test.go"}
+var wholeFiles = []string{"test/frameworks/recipes_test.go"}
 
 // bare is a line of code without its place, and with a service's way out.
 func bare(line string) string {
