@@ -188,6 +188,7 @@ print(*(options.get(name) or "-" for name in ("host", "username", "password", "d
 		"127.0.0.1:1,127.0.0.1:2":                            "127.0.0.1 - - -\n",
 		"redis://u:a%2Fb@127.0.0.1:1/2,redis://127.0.0.1:2":  "127.0.0.1 u a/b 2\n",
 		"redis+sentinel://:a@127.0.0.1:1,127.0.0.1:2/group1": "- - a -\n",
+		"redis+sentinel://127.0.0.1:1/group1/2":              "- - - 2\n",
 	} {
 		require.Equal(t, want, sh(t, dir, dir, "/usr/bin/python3 lock.py "+nodes, "CHAOS_TTL=4", "CHAOS_HOLD=8", "REDLOCK_PREFIX="))
 	}

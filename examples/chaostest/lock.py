@@ -46,10 +46,11 @@ def connect(nodes):
     url = urlsplit(nodes if "://" in nodes else "//" + nodes)
     hosts = [host.rsplit(":", 1) for host in url.netloc.rpartition("@")[2].split(",")]
     login = {"username": unquote(url.username or "") or None, "password": unquote(url.password or "") or None}
-    path = url.path[1:].split(",")[0]  # a group's name, or a database
+    path = url.path[1:].split(",")[0]  # a group's name, a database, or both
 
     if url.scheme == "redis+sentinel":
-        return redis.Sentinel(hosts, socket_timeout=TTL / 10).master_for(path, **login)
+        name, _, db = path.strip("/").partition("/")
+        return redis.Sentinel(hosts, socket_timeout=TTL / 10).master_for(name, db=int(db or 0), **login)
     if url.scheme == "redis+cluster":
         seeds = [redis.cluster.ClusterNode(host, int(port)) for host, port in hosts]
         return redis.RedisCluster(startup_nodes=seeds, socket_timeout=TTL / 10, **login)
