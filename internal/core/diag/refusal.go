@@ -24,6 +24,18 @@ func ScriptRefused(text string) bool {
 	return strings.Contains(text, "user executing the script") || strings.Contains(text, "ACL failure in script")
 }
 
+// HidesCommand reports whether an error text says that a script used a missing or denied command, but not which. No server
+// names a missing one, and Redis names a denied one from 7.2 on.
+func HidesCommand(text string) bool {
+	return strings.Contains(text, unknownInScript) || strings.Contains(text, deniedInScript)
+}
+
+// The words of these errors that all versions of Redis and Valkey share.
+const (
+	unknownInScript = "command called from"
+	deniedInScript  = "can't run this command"
+)
+
 // Explain adds advice to an error from a server. A known error becomes a Config if waiting does not fix it, and
 // otherwise a Hinted. An unknown one is returned unchanged. Explain returns an error even for nil.
 func Explain(err error) error {
@@ -63,7 +75,7 @@ func Explain(err error) error {
 		{"unknown command", NoCommand, CommandAdvice},
 		{"not supported", 0, notRedisAdvice},
 		{"nknown subcommand", NoCommand, CommandAdvice},
-		{"nknown Redis command", NoCommand, CommandAdvice}, // in a script
+		{unknownInScript, NoCommand, CommandAdvice},
 		{"DB index is out of range", 0, "the server has no database with this number; give a number below its databases setting, which is 16 by default"},
 		{"SELECT is not allowed in cluster mode", WrongTopology, ClusterMember()},
 		{"in protected mode", NoAccess, "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},

@@ -116,7 +116,7 @@ func orAddMissing(refusal, commands, channel string) string {
 	switch named := deniedCommand.FindStringSubmatch(refusal); {
 	case named != nil:
 		return OrAdd(rulesOfCommand(named[1], commands))
-	case strings.Contains(refusal, "can't run this command"): // up to Redis 7.0, a script does not say which
+	case strings.Contains(refusal, deniedInScript): // a user who lacks one of a script's commands often lacks others
 		return OrAdd(scriptRules)
 	case deniedChannel.MatchString(refusal):
 		return OrAdd(channel)

@@ -327,8 +327,6 @@ func scriptsNeeded(err error) error {
 		return err
 	case redis.HasErrorPrefix(err, "NOPERM"), redis.HasErrorPrefix(err, "ERR unknown command"), redis.HasErrorPrefix(err, "unknown command"):
 		return fmt.Errorf("%w (EVAL and EVALSHA are needed: without them no lock could be released)", err)
-	case diag.ScriptRefused(err.Error()):
-		return fmt.Errorf("%w (the script runs GET and PTTL)", err) // Redis 7.0 does not name the denied command
 	}
 	return err
 }

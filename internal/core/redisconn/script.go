@@ -1,9 +1,16 @@
 package redisconn
 
-import "github.com/redlock-go/redlock/internal/core/scripts"
+import (
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
 
 // This file writes the call of a Lua script. A writer first adds the keys, and then names the script and its arguments,
-// since the command begins with the number of both.
+// since the command begins with the number of both. It also finds the command at which a script was refused.
 
 // The scripts of the operations of package backend.
 var (
@@ -76,4 +83,28 @@ func (c *Conn) plainHead(sc *scripts.Script, args int) {
 		c.words(key)
 	}
 	c.keys = c.keys[:0]
+}
+
+// scriptPosition matches the hash and the line in the error of a script. Redis 6 begins the error with
+// "(call to f_…): @user_script:7:", and later servers end it with " script: …, on @user_script:7.".
+var scriptPosition = regexp.MustCompile(`(?:call to f_| script: )([0-9a-f]{40})(?:\):|, on) @user_script:(\d+)\.?`)
+
+// withCommandName returns the text of an error reply. If a script has met a missing or denied command that the server does
+// not name, the name takes the place of the script's position.
+func withCommandName(refusal []byte) string {
+	text := string(unwrapped(refusal))
+	if !diag.HidesCommand(text) {
+		return text
+	}
+	position := scriptPosition.FindStringSubmatch(string(refusal))
+	if position == nil {
+		return text
+	}
+
+	line, _ := strconv.Atoi(position[2]) // too high a number finds no command
+	commands := scripts.CommandsAt(position[1], line)
+	if commands == nil {
+		return text
+	}
+	return strings.TrimSpace(strings.TrimSuffix(text, position[0])) + ": " + strings.Join(commands, " or ")
 }
