@@ -14,6 +14,15 @@ if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2]) > 0 then
   return 0
 end
 
+-- A reader that could not be removed would pass for a holder. So the first one tries what its release needs, and fails
+-- here if the server lacks one of these commands.
+if what == 'none' then
+  redis.call('ZRANGE', KEYS[1], 0, 0)
+  redis.call('ZRANGEBYSCORE', KEYS[1], 0, 0)
+  redis.call('ZSCORE', KEYS[1], '')
+  redis.call('ZREM', KEYS[1], '')
+end
+
 -- read, from lib/shared.lua, adds the reader.
 local ttl = tonumber(ARGV[2])
 read(KEYS[1], ARGV[1], now + ttl, ttl)

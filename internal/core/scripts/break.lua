@@ -24,5 +24,6 @@ elseif what ~= 'string' or redis.call('GET', KEYS[1]) ~= ARGV[1] then
   return 2
 end
 
-redis.call('DEL', KEYS[1], KEYS[3])
+-- include lib/delete.lua
+delete(KEYS[1], KEYS[3])
 return 1

@@ -5,6 +5,7 @@
 if ARGV[2] ~= '0' then
   redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 elseif redis.call('GET', KEYS[1]) == ARGV[1] then
-  redis.call('DEL', KEYS[1])
+  -- include lib/delete.lua
+  delete(KEYS[1])
 end
 return 1

@@ -41,7 +41,8 @@ if ARGV[4] ~= '' then
   redis.call('SET', KEYS[3], ARGV[4], 'PX', ARGV[5])
 end
 if ARGV[2] == '' then
-  redis.call('DEL', KEYS[2])
+  -- include lib/delete.lua
+  delete(KEYS[2])
 elseif marker ~= ARGV[2] then
   -- An unchanged marker keeps its TTL, so a repeated write does not lengthen a period.
   redis.call('SET', KEYS[2], ARGV[2], 'PX', ARGV[3])

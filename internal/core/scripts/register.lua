@@ -30,6 +30,14 @@ if ARGV[6] ~= '0' and key(4) then
   redis.call('SET', KEYS[4], string.format('%.0f', counter), 'PX', math.max(2 * lease, redis.call('PTTL', KEYS[4])))
 end
 
+-- A release reserves the lock for the first entry. If that waiter could not take its turn or leave, the reservation would
+-- pass for a holder. So a new entry first tries those commands. If one fails, the waiter polls without the queue.
+if ARGV[2] ~= '0' and head ~= who and not redis.call('ZSCORE', ends, who) then
+  redis.call('EXISTS', queue)
+  redis.call('ZREM', queue, '')
+  redis.call('PEXPIRE', queue, math.max(lease, redis.call('PTTL', queue)))
+end
+
 -- The client chooses the number, and sends the same to all nodes. If each node numbered the waiters by arrival, the
 -- nodes could disagree on the first one, and nobody would get a quorum (hazard H36).
 if ARGV[2] ~= '0' then

@@ -34,10 +34,14 @@ end
 
 if keep then
   for k = 1, count do
-    call('PEXPIRE', ended[k], keep)
+    -- Without PEXPIRE the key would keep its whole TTL, and pass for a holder.
+    if type(redis.pcall('PEXPIRE', ended[k], keep)) ~= 'number' then
+      call('SET', ended[k], call('GET', ended[k]) or '', 'XX', 'PX', keep)
+    end
   end
-elseif count > 0 then
-  call('DEL', unpack(ended))
+elseif count > 0 and type(redis.pcall('DEL', unpack(ended))) ~= 'number' then
+  -- include lib/delete.lua
+  delete(unpack(ended))
 end
 
 -- If EXISTS is denied, the result is an error and not 0, so the script assumes that there are waiters.

@@ -4,10 +4,10 @@
 -- ARGV: token, the lock's score
 -- reply: that of release.lua
 local try, key, token = redis.pcall, KEYS[1], ARGV[1]
-if try('GET', key) == token and try('EXISTS', KEYS[2], KEYS[3], KEYS[4]) == 0 then
+local is_usual = try('GET', key) == token and try('EXISTS', KEYS[2], KEYS[3], KEYS[4]) == 0
+if is_usual and try('DEL', key) == 1 then
   -- The ledger has two members for a holder: its entry, and '\n' .. entry as the index by key.
   local entry = key .. '\nl' .. token
-  redis.call('DEL', key)
   redis.call('ZREM', KEYS[5], entry, '\n' .. entry)
   return 1
 end

@@ -53,7 +53,8 @@ if expected and record == ARGV[4] then
       local ms = string.format('%.0f', left)
       redis.call('SET', KEYS[2], ms .. '|' .. seal, 'PX', ms)
     elseif shortens then
-      redis.call('DEL', KEYS[2])
+      -- include lib/delete.lua
+      delete(KEYS[2])
     end
   end
 end

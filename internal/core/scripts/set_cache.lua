@@ -9,7 +9,8 @@ local granted = call('SET', key, ARGV[1], 'NX', 'PX', ARGV[2])
 -- If the ledger has an entry with this key's score, SET may have succeeded only because a holder's key was evicted. So
 -- undo it, put that holder back, and try again.
 if granted and call('ZRANGEBYSCORE', ledger, score, score)[1] then --mutant:SetOverEvicted false
-  call('DEL', key)
+  -- include lib/delete.lua
+  delete(key)
   local try, kind, writes = redis.pcall, 'l', true
   -- include lib/restore.lua
   granted = call('SET', key, ARGV[1], 'NX', 'PX', ARGV[2])

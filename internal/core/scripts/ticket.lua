@@ -8,6 +8,7 @@
 --       also: label ('' = none), '1' if the ticket has a record, proposal, block size, counter ttl ms
 -- reply: for take, as acquire.lua with counters; otherwise {previous state, previous phase}. The states are 0 can be taken, 1
 --        being taken, 2 the lock has the token but the ticket is void, 3 gone, 4 gone and marked
+-- include lib/delete.lua
 local step, token, id, ttl, keep = ARGV[1], ARGV[2], ARGV[3], tonumber(ARGV[4]), tonumber(ARGV[5])
 local holder = redis.pcall('GET', KEYS[1])
 local record = redis.call('GET', KEYS[2]) or ''
@@ -42,12 +43,12 @@ end
 -- For a used ticket, also delete the crash marker: the new lease has no key on this node, so its release cannot do
 -- that.
 local function free(used)
-  redis.call('DEL', KEYS[1], KEYS[5], used and KEYS[6] or KEYS[5])
+  delete(KEYS[1], KEYS[5], used and KEYS[6] or KEYS[5])
 end
 
 local function relabel(text, ms)
   if text == '' then
-    redis.call('DEL', KEYS[5])
+    delete(KEYS[5])
   else
     redis.call('SET', KEYS[5], text, 'PX', ms)
   end
@@ -93,7 +94,7 @@ elseif step == 'confirm' and phase == 'offered' and by == id then
   redis.call('SET', KEYS[2], 'given ' .. sealed .. ' ' .. id, 'PX', ms)
   stand(ms)
 elseif step == 'revoke' and phase == 'offered' and by == id then
-  redis.call('DEL', KEYS[2])
+  delete(KEYS[2])
   stand(math.min(left(KEYS[1]), keep))
 elseif step == 'cut' and phase == 'offered' then
   -- The offer may have failed while the giver's lease continues, so the lock is shortened and not deleted.
@@ -101,7 +102,7 @@ elseif step == 'cut' and phase == 'offered' then
 elseif step == 'restore' and state == 1 and by == id then
   local ms = left(KEYS[2])
   redis.call('SET', KEYS[1], token, 'PX', ms)
-  redis.call('DEL', KEYS[2], KEYS[4])
+  delete(KEYS[2], KEYS[4])
   if before ~= '' then
     redis.call('SET', KEYS[2], before, 'PX', ms)
   end

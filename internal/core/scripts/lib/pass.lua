@@ -15,7 +15,8 @@ local function pass(lock, waiters, queue, ends, who, led, now)
   -- seen is {index, type, pttl, token, label}, or nil for a free lock.
   local kept = seen and seen[4] == RESERVED .. who
   if kept and not head then
-    redis.call('DEL', lock)
+    -- include lib/delete.lua
+    delete(lock)
     if waiters then
       wake(waiters, lock)
     end

@@ -37,7 +37,9 @@ elseif kind == 'l' or call('ZSCORE', ledger, '') then --mutant:EarlyRecords true
   --mutant:ReplacesReaders is_free = is_free or has_readers
 
   if is_free and (writer or next(readers)) then
-    call('DEL', key) -- first, so that a server that is out of memory accepts the rest
+    -- include lib/delete.lua
+    delete(key) -- first, so that a server that is out of memory accepts the rest
+    call('ZREM', key, '') -- fails on a server without ZREM, whose ledger also has the holders that have released
   end
   if writer and is_free then
     call('SET', key, writer, 'PX', string.format('%.0f', longest))

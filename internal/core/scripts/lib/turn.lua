@@ -11,7 +11,8 @@ local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)
 n, reader = tonumber(n), reader == '1' -- the Lua of miniredis rejects a string as a loop limit
 
 -- Most readers find neither a queue nor a reservation, and the code below would double their cost.
-if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
+if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or
+  redis.call('TYPE', keys[1])['ok'] == 'string' then
   -- include lib/queue.lua
 
   local function has_turn(queue, ends, free, now)
@@ -61,7 +62,8 @@ if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE'
 
     -- A reservation would make the acquire fail. None is deleted until the caller has the turn at all its locks.
     for _, lock in ipairs(kept) do
-      redis.call('DEL', lock)
+      -- include lib/delete.lua
+      delete(lock)
     end
     return false
   end

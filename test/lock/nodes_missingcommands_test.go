@@ -1,0 +1,112 @@
+package lock_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// This file has the library's side of servers that lack a command. internal/cli plays each command on the redlock command.
+
+// patientLocker returns a Locker whose leases outlast a test on a busy machine.
+func patientLocker(t *testing.T, a *locktest.ACLServers) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.New(a.Nodes, locktest.NoLog, redlock.WithTTL(time.Minute), redlock.WithMaxTTL(time.Minute), redlock.WithNodeTimeout(5*time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, l.Close()) })
+	return l
+}
+
+// lacking returns a sealed server whose user has lost some rights.
+func lacking(t *testing.T, rules string) (*locktest.ACLServers, *redlock.Locker) {
+	t.Helper()
+	a := locktest.StartACL(t, 1)
+	l := patientLocker(t, a)
+	require.NoError(t, l.Init(t.Context()))
+	a.Allow(t, a.Rules+" "+rules)
+	return a, l
+}
+
+func TestMissingCommand_OnAMinorityStopsNoLock_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	a := locktest.StartACL(t, 3)
+	require.NoError(t, patientLocker(t, a).Init(t.Context()))
+
+	for rule := range strings.FieldsSeq(diag.CommandRules) {
+		command := strings.TrimPrefix(rule, "+")
+		t.Run(command, func(t *testing.T) {
+			a.Allow(t, a.Rules)
+			require.NoError(t, a.Admins[0].Do(t.Context(), "acl", "setuser", locktest.ACLUser, "-"+command).Err())
+			l := patientLocker(t, a)
+
+			lease, err := l.TryAcquire(t.Context(), command, redlock.WithOncePer(time.Hour))
+			require.NoError(t, err)
+			require.NoError(t, lease.Extend(t.Context(), time.Minute))
+			require.NoError(t, lease.Release(t.Context()))
+			require.NoError(t, patientLocker(t, a).Do(expiring(t, 30*time.Second), command, nothing))
+		})
+	}
+}
+
+func TestRelease_FreesTheLockWithoutDEL_OnRedis(t *testing.T) {
+	a, l := lacking(t, "-del")
+	if version := redistest.Info(a.Admins[0].Info(t.Context(), "server").Val(), "redis_version"); !backend.AtLeast(version, 6, 2) {
+		t.Skip("SET takes a time of day from 6.2 on")
+	}
+
+	for range 2 {
+		lease, err := l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"), redlock.WithCrashPause(time.Hour))
+		require.NoError(t, err)
+		require.NoError(t, lease.Release(t.Context()))
+	}
+
+	t.Run("and so does Break", func(t *testing.T) {
+		lease, err := l.TryAcquire(t.Context(), "y")
+		require.NoError(t, err)
+		require.NoError(t, l.Break(t.Context(), "y", lease.Token()))
+		require.Zero(t, a.Admins[0].Exists(t.Context(), "lock:y").Val())
+	})
+}
+
+func TestRelease_KeepsOnlyTheMinHoldWithoutPEXPIRE_OnRedis(t *testing.T) {
+	const minHold = 30 * time.Second
+	a, l := lacking(t, "-pexpire")
+	lease, err := l.TryAcquire(t.Context(), "x", redlock.WithMinHold(minHold))
+	require.NoError(t, err)
+
+	require.NoError(t, lease.Release(t.Context()))
+	require.Equal(t, lease.Token(), a.Admins[0].Get(t.Context(), "lock:x").Val())
+	require.LessOrEqual(t, a.Admins[0].PTTL(t.Context(), "lock:x").Val(), minHold)
+}
+
+// A release would reserve the lock for an entry whose waiter cannot use it.
+func TestQueue_TakesNoEntryWithoutItsCommands_OnRedis(t *testing.T) {
+	a := locktest.StartACL(t, 1)
+	poll := waiters.QueueCall(backend.Register, "lock:x", "")
+	poll.Who = "redlock:wake:nobody.1w"
+	poll.Number = 1
+	poll.Lease = time.Minute
+	poll.Count = 1
+
+	for _, command := range []string{"exists", "zscore", "zrem", "pexpire"} {
+		a.Allow(t, a.Rules+" -"+command)
+		conn, err := locktest.DialerOf(a.Nodes[0]).Dial(t.Context(), 5*time.Second)
+		require.NoError(t, err)
+		reply := redistest.Do(t, conn, poll)[0]
+		conn.Close()
+
+		require.Regexp(t, "(?i)"+command, reply.Err)
+		require.Zero(t, a.Admins[0].Exists(t.Context(), poll.QueueKey).Val(), command)
+	}
+}
