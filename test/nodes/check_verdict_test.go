@@ -199,7 +199,7 @@ func TestVerdictAfterAFailoverThatNobodyHasNoticed(t *testing.T) {
 	}{
 		"it is sealed":           {func(_, _ *memnode.Node) {}, "2 of 2 nodes vote: locks are granted, and one failure of a master stops them, at least until a failover"},
 		"it refuses writes":      {func(heir, _ *memnode.Node) { heir.FillMemory() }, "1 of 2 nodes vote: no quorum, so no lock is granted"},
-		"it has lost its data":   {func(heir, _ *memnode.Node) { heir.Flush() }, "1 of 2 nodes vote: no quorum, so no lock is granted"},
+		"it has lost its data":   {func(heir, _ *memnode.Node) { heir.Flush() }, "1 of 2 nodes vote: no quorum, so no lock is granted; 1 node is due for a quarantine of 4s, which the next acquire begins"},
 		"no node shows the list": {func(heir, other *memnode.Node) { heir.KeepSnapshots(); other.Kill() }, "0 of 2 nodes vote: no quorum, so no lock is granted"},
 		"another seal is foreign": {
 			func(_, other *memnode.Node) { other.Put(backend.SealPrefix+locktest.DefaultPrefix, "unknown", 0) },
@@ -264,7 +264,38 @@ func TestVerdictOfMissingRights(t *testing.T) {
 	requireVerdict(t, client, "0 of 1 nodes vote: no quorum, so no lock is granted")
 
 	a.Allow(t, a.Rules+" -zadd")
-	require.False(t, client().Check(t.Context())[0].Verdict.Known)
+	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
+}
+
+func TestVerdictNamesAQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		verdict := func() string {
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			defer l.Close()
+			return l.Check(t.Context())[0].Verdict.Text
+		}
+		seal := func() {
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			defer l.Close()
+			_, err := l.Seal(t.Context(), 0)
+			require.NoError(t, err)
+		}
+
+		mems[0].Flush()
+		require.Equal(t, "2 of 3 nodes vote: locks are granted, and one more failure stops them; 1 node is due for a quarantine of 13s, which the next acquire begins", verdict())
+
+		seal()
+		time.Sleep(5 * time.Second)
+		require.Equal(t, "2 of 3 nodes vote: locks are granted, and one more failure stops them; 1 node is in quarantine for another 8s", verdict())
+
+		mems[1].Flush()
+		seal()
+		require.Equal(t, "1 of 3 nodes vote: no quorum, so no lock is granted; 2 nodes are in quarantine for another 8s to 13s", verdict())
+
+		time.Sleep(13 * time.Second)
+		require.Equal(t, "3 of 3 nodes vote: locks are granted, and 1 node may fail", verdict())
+	})
 }
 
 func TestVerdictDoesNotCountOnANodeWhoseScriptFails(t *testing.T) {

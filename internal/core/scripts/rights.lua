@@ -1,19 +1,15 @@
--- Find the commands and keys of a lock that the ACL denies to this user. Each command is tried in a form that writes
--- nothing, provided that the keys do not exist.
+-- Find the commands of a lock that the server lacks, or that the ACL denies to this user. Each command is tried in a form
+-- that writes nothing, provided that the keys do not exist.
 -- KEYS: lock, label, mark, waiters, fencing counter, queue, ends, queue counter, claim
 -- ARGV: a channel without subscribers
--- reply: a line for each denial, with the command, the key or channel, and the server's error; and if the server
---        accepts no writes at all, "!" followed by the reason
-local refused, unwilling = {}, false
+-- reply: a line for each command that has failed, with its name, a blank and its first error
+local lines, failed = {}, {}
 
-local function try(command, key, ...)
-  local r = redis.pcall(command, key, ...)
-  local why = type(r) == 'table' and r['err'] or ''
-  if string.find(why, 'NOPERM') or string.find(why, 'ACL failure') or string.find(why, 'user executing') then
-    refused[#refused + 1] = command .. ' ' .. key .. ': ' .. why
-  elseif why ~= '' and not unwilling and not string.find(why, 'READONLY') then -- replicas are detected elsewhere
-    unwilling = true
-    refused[#refused + 1] = '!' .. (string.gsub(why, '^@user_script: ?%d+: %-?', '')) -- strip the prefix that Redis 6 adds
+local function try(command, ...)
+  local r = redis.pcall(command, ...)
+  if type(r) == 'table' and r['err'] and not failed[command] then
+    failed[command] = true
+    lines[#lines + 1] = command .. ' ' .. string.gsub(r['err'], '^@user_script: ?%d+: %-?', '') -- the prefix of Redis 6
   end
 end
 
@@ -42,4 +38,4 @@ try('ZRANGE', KEYS[4], 0, 0)
 try('ZRANGEBYSCORE', KEYS[4], 0, 0)
 try('ZPOPMIN', KEYS[4])
 try('PUBLISH', ARGV[1], '')
-return refused
+return lines

@@ -107,7 +107,9 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Repo
 		doubted = checkRights(ctx, s, reports, answered, writes)
 		checkDatabases(ctx, s, reports, answered)
 	}
-	verdict := judge(s, ballotsOf(ctx, s, writes, doubted))
+	ballots := ballotsOf(ctx, s, writes, doubted)
+	verdict := judge(s, ballots)
+	verdict.Text += describeQuarantines(s, writes, ballots)
 
 	for _, i := range answered {
 		checkSentinels(ctx, s, &reports[i], i, answers[i].Reply.Facts)

@@ -2,11 +2,15 @@ package check
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
@@ -62,4 +66,53 @@ func cutAdvice(s *nodeset.Set, i int, length time.Duration) string {
 		return where + diag.CommandLead + fmt.Sprintf("PEXPIRE %s %d", diag.QuoteWord(key), length.Milliseconds())
 	}
 	return where + diag.CommandLead + fmt.Sprintf("EVAL %q 2 %s %s %d", cutInKeyAndLedger, diag.QuoteWord(key), diag.QuoteWord(tag+s.Deployment.LedgerKey), length.Milliseconds())
+}
+
+// describeQuarantines returns the end of the verdict's text: how many nodes lack their vote because of a quarantine, and for
+// how long. It returns "" if there are none. writes is the result of testWrites.
+func describeQuarantines(s *nodeset.Set, writes map[*node.Voter]node.Answer, ballots map[*node.Voter]ballot) (text string) {
+	// By node. On a Cluster, the longest quarantine of its buckets stands for all.
+	running := make(map[int]time.Duration)
+	due := make(map[int]time.Duration)
+	for site, a := range writes {
+		q, isQuarantined := errtype.As[*diag.Quarantined](a.Err)
+		if !isQuarantined || ballots[site] != noVote {
+			continue
+		}
+
+		// A quarantine begins with the new seal. While none can be written, waiting does not help.
+		i := site.Config().Index
+		if needsSeal, _ := site.NeedsSeal(); !needsSeal {
+			running[i] = max(running[i], q.Left)
+		} else if maySeal(s) {
+			due[i] = max(due[i], q.Left)
+		}
+	}
+
+	if len(running) > 0 {
+		text += fmt.Sprintf("; %s in quarantine for another %s", nodesAre(len(running)), span(running))
+	}
+	if len(due) > 0 {
+		text += fmt.Sprintf("; %s due for a quarantine of %s, which the next acquire begins", nodesAre(len(due)), span(due))
+	}
+	return text
+}
+
+func nodesAre(n int) string {
+	if n == 1 {
+		return "1 node is"
+	}
+	return fmt.Sprintf("%d nodes are", n)
+}
+
+// span returns the range of the nodes' times. They are rounded up to seconds, so that waiting for that long is enough.
+func span(byNode map[int]time.Duration) string {
+	times := slices.Sorted(maps.Values(byNode))
+	roundUp := func(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }
+
+	shortest, longest := roundUp(times[0]), roundUp(times[len(times)-1])
+	if shortest == longest {
+		return longest.String()
+	}
+	return shortest.String() + " to " + longest.String()
 }

@@ -25,11 +25,8 @@ import (
 
 var rightsScript = scripts.Load("rights")
 
-// noWritesPrefix begins the line with which rights.lua reports that the server accepts no writes from any user.
-const noWritesPrefix = "!"
-
 // rightsCall returns the call that tries the scripts' commands on the keys of a lock that does not exist. Its result has
-// a line for each denial.
+// a line for each command that has failed.
 func rightsCall(key, name string) backend.Call {
 	keys := []string{
 		key, backend.LabelKey(key), backend.MarkKey(key, name), backend.WakePrefix + key, backend.FencePrefix + key,
@@ -54,18 +51,12 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 
 	for _, i := range nodes {
 		r := &reports[i]
-		if a := &tried[i]; a.Err != nil || slices.ContainsFunc(a.Reply.Result.Texts(), mayStopLocks) {
-			doubted = append(doubted, i)
+		mayVote := tried[i].Err == nil
+		if mayVote {
+			mayVote = checkCommands(s, r, i, tried[i].Reply.Result.Texts(), name)
 		}
-		if a := &tried[i]; a.Reply != nil {
-			for _, what := range a.Reply.Result.Texts() {
-				if why, ok := strings.CutPrefix(what, noWritesPrefix); ok {
-					r.addWritesRefused(why)
-					continue
-				}
-				_, do := diag.Advice(s.Voters[i].Config().Keys().Explain(errors.New(what)), diag.RightsAdvice)
-				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), do) // name is random
-			}
+		if !mayVote {
+			doubted = append(doubted, i)
 		}
 
 		// An error is cleared once a finding explains it. Any that remains means that the rights were not checked.
@@ -81,8 +72,12 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 		if e, ok := errtype.As[*diag.Hinted](writeErr); ok && unwritten[i].Code == backend.Error {
 			r.addWritesRefused(e.Err.Error())
 			writeErr = nil
-		} else if diag.LacksRight(writeErr) && !r.OK {
-			writeErr = nil // the script has already reported the missing right
+		} else if diag.LacksRight(writeErr) {
+			if r.OK { // otherwise the script has already reported the missing right
+				what, do := diag.Advice(writeErr, diag.RightsAdvice)
+				r.add(Problem, what, do)
+			}
+			writeErr = nil
 		}
 
 		killErr := killed[i].Err
@@ -102,10 +97,6 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	}
 	return doubted
 }
-
-// mayStopLocks reports whether a line in the reply of rights.lua may keep a node from granting locks. PUBLISH only wakes
-// waiters, and Redis 7 denies a new user all channels.
-func mayStopLocks(denial string) bool { return !strings.HasPrefix(denial, "PUBLISH ") }
 
 // refusedWrites returns by node the first answer in writes that has an error, except those that checkSeal explains.
 func refusedWrites(s *nodeset.Set, writes map[*node.Voter]node.Answer) []node.Answer {

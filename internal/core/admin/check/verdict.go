@@ -77,9 +77,8 @@ func ballotOf(s *nodeset.Set, site *node.Voter, a *node.Answer) ballot {
 
 	// An acquire writes a seal that is needed, which Check must not. If no quarantine is left then, it tries again.
 	needsSeal, _ := site.NeedsSeal()
-	maySeal := s.Deployment.ForeignError() == nil && s.Deployment.Survey().Unverified == nil
 	switch {
-	case !needsSeal, !maySeal, !isAboutSeal(a):
+	case !needsSeal, !maySeal(s), !isAboutSeal(a):
 		return noVote
 	case site.DueQuarantine() <= time.Millisecond:
 		return sureVote
@@ -87,6 +86,11 @@ func ballotOf(s *nodeset.Set, site *node.Voter, a *node.Answer) ballot {
 		return maybeVote
 	}
 	return noVote
+}
+
+// maySeal reports whether an acquire would write the seals that are needed.
+func maySeal(s *nodeset.Set) bool {
+	return s.Deployment.ForeignError() == nil && s.Deployment.Survey().Unverified == nil
 }
 
 // lockVotes counts the votes for the locks of one share.
