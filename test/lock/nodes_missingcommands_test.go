@@ -90,6 +90,27 @@ func TestRelease_KeepsOnlyTheMinHoldWithoutPEXPIRE_OnRedis(t *testing.T) {
 	require.LessOrEqual(t, a.Admins[0].PTTL(t.Context(), "lock:x").Val(), minHold)
 }
 
+func TestAcquire_LeavesNoKeyWithoutMGET_OnRedis(t *testing.T) {
+	a, l := lacking(t, "-mget")
+
+	requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrDenied, "mget")
+	require.Eventually(t, func() bool { return a.Admins[0].Exists(t.Context(), "lock:x").Val() == 0 }, 20*time.Second, time.Millisecond)
+}
+
+// A right may be taken away while a lease is held.
+func TestExtend_NamesAMissingCommand_OnRedis(t *testing.T) {
+	for _, command := range []string{"get", "pttl", "pexpire"} {
+		a, l := lacking(t, "")
+		lease, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err)
+		a.Allow(t, a.Rules+" -"+command)
+
+		err = lease.Extend(t.Context(), time.Minute)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.Regexp(t, "'"+command+"'|: "+strings.ToUpper(command), err)
+	}
+}
+
 // A release would reserve the lock for an entry whose waiter cannot use it.
 func TestQueue_TakesNoEntryWithoutItsCommands_OnRedis(t *testing.T) {
 	a := locktest.StartACL(t, 1)

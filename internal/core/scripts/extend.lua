@@ -22,8 +22,8 @@ for i = 1, n do
     local broken = KEYS[n + i] == KEYS[i] or call('GET', KEYS[n + i]) == token
     code = math.max(code, broken and 4 or 2)
   elseif holder ~= token then
-    -- WRONGTYPE means that readers or another application have the key. Any other error is passed on.
-    return type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') and holder or {0}
+    -- WRONGTYPE means that readers or another application have the key. After any other error, call raises it.
+    return type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') and call('GET', KEYS[i]) or {0}
   end
 end
 if code == 4 then

@@ -18,7 +18,15 @@ local keep, n = ARGV[1] ~= '0' and ARGV[1], #ARGV - 2
 -- KEYS consists of groups of n keys, one for each lock. KEYS[1] to KEYS[own] end with the lease: the locks, labels and
 -- crash marker. So the keys of lock i are KEYS[i], KEYS[i + n] and so on, and its token is ARGV[2 + i].
 local own, ended, count = ARGV[2] * n, {}, 0
-local reply = call('MGET', unpack(KEYS, 1, n)) -- false for a key of another type, such as that of readers
+local reply = redis.pcall('MGET', unpack(KEYS, 1, n)) -- false for a key of another type, such as that of readers
+if reply['err'] then
+  -- A server without MGET does not vote, but the attempt that finds that out has set its key, which must go.
+  reply = {}
+  for i = 1, n do
+    reply[i] = call('GET', KEYS[i])
+  end
+end
+
 for i = 1, n do
   -- This is the comparison. After an expiry the key may be another holder's, and must stay.
   if reply[i] == ARGV[2 + i] then
