@@ -22,7 +22,7 @@ type Severity int
 const (
 	Info    Severity = iota // worth knowing
 	Warning                 // should be fixed: a fault may stop locking or, where the finding says so, allow two holders
-	Problem                 // the node does not vote, or its vote is not safe
+	Problem                 // the node does not vote or renew, or its vote is not safe
 )
 
 func (s Severity) String() string {
@@ -58,7 +58,7 @@ type NodeReport struct {
 // Voting and MayFail are those of the locks that have the fewest.
 type Verdict struct {
 	Granted bool // every lock has a quorum
-	// Known is false if only an acquire would show whether there is a quorum: the user lacks some rights, a promoted
+	// Known is false if only an acquire would show whether there is a quorum: a test script has failed, a promoted
 	// master may turn out to need no quarantine, or the context or the Locker has ended. Granted is false then.
 	Known   bool
 	Percent int // the percentage of lock names that are known to have a quorum; 0 or 100, except on a Cluster
@@ -67,7 +67,7 @@ type Verdict struct {
 	// MayFail is how many more nodes may fail while every lock keeps its quorum; 0 unless Granted is set. On a Cluster it
 	// counts masters, which may have several votes, and assumes cluster-require-full-coverage no.
 	MayFail int
-	Text    string // all this in one line
+	Text    string // all this in one line, with the length of any quarantine that costs a vote
 }
 
 func (r *NodeReport) add(s Severity, what, do string) {

@@ -25,7 +25,7 @@ type Severity int
 const (
 	Info    Severity = iota // worth knowing
 	Warning                 // should be fixed: a fault may stop locking or, where the finding says so, allow two holders
-	Problem                 // the node does not vote, or its vote is not safe
+	Problem                 // the node does not vote or renew, or its vote is not safe
 )
 
 // Finding is one result of a check: what was found, and what to do about it.

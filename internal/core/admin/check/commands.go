@@ -39,7 +39,7 @@ func lackOf(command string, inCacheMode bool) lack {
 		}
 		fallthrough
 	case "TYPE", "ZCARD", "ZRANGE":
-		return lack{Warning, false, "waiters have to poll and are served in no order, and read locks, multi-locks and tools may fail"}
+		return lack{Warning, false, "waiters have to poll and are served in no order, and fair locks, read locks, multi-locks and tools may fail"}
 	}
 	return noLocks
 }
