@@ -22,10 +22,11 @@ type breakCmd struct {
 type breakJSON struct {
 	Name     string `json:"name"`
 	Quoted   string `json:"name_quoted,omitempty"`
-	Released bool   `json:"released"`         // the token held the lock, and no longer does
-	Label    string `json:"label,omitempty"`  // the former holder's label
-	Shared   bool   `json:"shared,omitempty"` // the former holder was a reader
-	Removed  int    `json:"removed"`          // the number of nodes that had the token and confirm that it is gone
+	Released bool   `json:"released"`           // the token held the lock, and no longer does
+	Label    string `json:"label,omitempty"`    // the former holder's label
+	Shared   bool   `json:"shared,omitempty"`   // the former holder was a reader
+	Removed  int    `json:"removed"`            // the number of nodes that had the token and confirm that it is gone
+	InDoubt  bool   `json:"in_doubt,omitempty"` // the lock was in doubt, so the token may have held it although Released is false
 }
 
 // Run is called by kong to execute the command.
@@ -94,12 +95,19 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	case after.Foreign != "":
 		return a.refuse(after, fmt.Sprintf("%s: %q is held by %s, and break deletes only a key that has the token; %s",
 			removed, c.Name, foreignHolder(after.Foreign), foreignAdvice(after.TTL < 0)))
+	case after.InDoubt && !confirmed:
+		return a.refuse(after, fmt.Sprintf("%s: another token has a key, so %s", removed, doubtAbout(c.Name)))
 	case obstacle != "" || !confirmed:
 		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
 	case !hasQuorumAnswered(before):
 		return &rewordedError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
+	case result.Removed > 0 && before.InDoubt:
+		result.InDoubt = true
+		text = fmt.Sprintf("%s; it may have held %q, and does not now", removed, c.Name)
 	case result.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
+	case !after.Known:
+		return &rewordedError{removed + ": " + doubtAbout(c.Name), redlock.ErrNoQuorum}
 	default:
 		code = exitFailed
 		text = fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
@@ -107,6 +115,11 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 
 	if len(unconfirmed) > 0 && code == exitOK {
 		text += "; the key may stay until it expires on " + strings.Join(unconfirmed, ", ")
+	}
+
+	// The token is gone, but another may hold the lock.
+	if after.InDoubt {
+		a.noteDoubt(c.Name)
 	}
 
 	if !a.flags.JSON {

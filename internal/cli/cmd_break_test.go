@@ -104,6 +104,36 @@ func TestBreakInAnOutage(t *testing.T) {
 	breaks(69, `"job" may still be held`)
 }
 
+// One key shows no holder, but the third node may have had the key too.
+func TestBreak_TellsOfALockInDoubt(t *testing.T) {
+	f := longFleet(t)
+	breaks := func(code int, flags []string, keys ...string) said {
+		t.Helper()
+		f.setLockKeys(t, keys...)
+		r := call(t, f.env, append([]string{"break", "job", "--token=a", "--yes"}, flags...)...)
+		require.Equal(t, code, r.code, r.err)
+		return r
+	}
+	asJSON := []string{"--json"}
+	const doubt = `"job" may be held: that depends on nodes that are silent or in quarantine`
+
+	f.servers[2].Kill()
+	require.Contains(t, breaks(75, nil, "b", "").err, "nothing was released: another token has a key, so "+doubt)
+	require.Contains(t, breaks(0, nil, "a", "").out, `removed that token from 1 of 3 nodes; it may have held "job", and does not now`)
+	require.JSONEq(t, `{"name":"job","released":false,"removed":1,"in_doubt":true}`, breaks(0, asJSON, "a", "").out)
+	require.Contains(t, breaks(1, nil, "", "").out, `"job" is not held`)
+
+	// A node in quarantine confirms that the token is gone, but may have lost the key of another.
+	require.NoError(t, f.servers[2].Restart(t.Context(), true))
+	require.Contains(t, breaks(69, nil, "b", "").err, "nothing was released: "+doubt)
+	require.Contains(t, breaks(0, nil, "a", "b").err, "notice: "+doubt)
+
+	var failed failureJSON
+	require.NoError(t, json.Unmarshal([]byte(breaks(69, asJSON, "b", "").out), &failed))
+	require.Equal(t, "no_quorum", failed.Error.Kind)
+	require.Contains(t, failed.Error.Text, doubt)
+}
+
 // The holder may release its lock, and another acquire it, after break has read it.
 func TestBreak_ReportsNoReleaseIfTheHolderChanged(t *testing.T) {
 	a := &app{flags: &grammar{}}

@@ -97,19 +97,22 @@ func (c *lsCmd) Run(a *app) error {
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
 
-	a.noteDoubt(inDoubt)
+	a.noteDoubt(inDoubt...)
 	return a.endList(unknown, err)
 }
 
-// maxDoubtsNamed keeps the notice of noteDoubt short.
+// maxDoubtsNamed keeps the text of doubtAbout short.
 const maxDoubtsNamed = 5
 
-// noteDoubt names the locks that ls does not list as held, although the silent nodes may complete a holder's quorum.
-func (a *app) noteDoubt(names []string) {
-	if len(names) == 0 {
-		return
+// noteDoubt names the locks that show no holder, although the silent nodes may complete a holder's quorum.
+func (a *app) noteDoubt(names ...string) {
+	if len(names) > 0 {
+		fmt.Fprintln(a.stderr, "redlock: notice:", doubtAbout(names...))
 	}
+}
 
+// doubtAbout returns the words of ls, top and break for locks that are in doubt.
+func doubtAbout(names ...string) string {
 	var shown []string
 	for _, name := range names[:min(len(names), maxDoubtsNamed)] {
 		shown = append(shown, strconv.Quote(name))
@@ -119,7 +122,7 @@ func (a *app) noteDoubt(names []string) {
 		list += fmt.Sprintf(" and %d more", more)
 	}
 
-	fmt.Fprintf(a.stderr, "redlock: notice: %s may be held: that depends on nodes that are silent or in quarantine; redlock inspect NAME shows them\n", list)
+	return list + " may be held: that depends on nodes that are silent or in quarantine; redlock inspect NAME shows them"
 }
 
 // unlessQuorumVotes returns a failure with the given text if fewer than a quorum of the nodes vote. It needs its own

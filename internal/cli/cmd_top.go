@@ -28,6 +28,7 @@ type topCmd struct {
 type snapshot struct {
 	at         time.Time
 	locks      []redlock.Status // most callers first
+	inDoubt    []string         // the names of the locks that may be held
 	nodes      votes
 	isReadable bool     // a quorum answers reads, even if it refuses writes
 	untested   []string // the nodes on which this user may not write
@@ -49,6 +50,7 @@ type snapshotJSON struct {
 
 	NotVoting       []noVoteJSON `json:"not_voting,omitempty"`
 	WritesNotTested []string     `json:"writes_not_tested,omitempty"` // nodes that count as voting if they answer reads
+	InDoubt         []string     `json:"in_doubt,omitempty"`          // locks that may be held, although Held lacks them
 }
 
 // noVoteJSON says why a node does not vote.
@@ -104,7 +106,7 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 
-		foundNothing := now.err == nil && now.isReadable && len(now.locks) == 0
+		foundNothing := now.err == nil && now.isReadable && len(now.locks)+len(now.inDoubt) == 0
 		if i == 1 && foundNothing {
 			if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 				return err
@@ -152,7 +154,7 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 		now.isReadable = hasQuorumAnswered(s)
 		set := nodeset.Of(l)
 		now.nodes, now.untested = askVotes(ctx, set, set.SealSites, s.Nodes)
-		now.locks, err = l.Busy(ctx, c.Pattern)
+		now.locks, now.inDoubt, err = nodeset.CommandAPIOf(l).Busy(ctx, c.Pattern)
 	}
 
 	now.err = err
@@ -239,6 +241,9 @@ func (a *app) printSnapshot(snap snapshot) error {
 			}
 		}
 		j.WritesNotTested = snap.untested
+		for _, name := range snap.inDoubt {
+			j.InDoubt = append(j.InDoubt, diag.AsText(name))
+		}
 		return encodeJSON(a.out, j, "")
 	}
 
@@ -257,6 +262,9 @@ func (a *app) printSnapshot(snap snapshot) error {
 	}
 	if len(snap.untested) > 0 {
 		line += fmt.Sprintf(" note=%q", snap.untestedNote())
+	}
+	if len(snap.inDoubt) > 0 {
+		line += fmt.Sprintf(" in_doubt=%q", doubtAbout(snap.inDoubt...))
 	}
 
 	_, err := fmt.Fprintln(a.stdout, line)
@@ -286,6 +294,9 @@ func (snap snapshot) lines(pattern string, room int) []string {
 		}
 	}
 
+	if len(snap.inDoubt) > 0 {
+		lines = append(lines, doubtAbout(snap.inDoubt...))
+	}
 	lines = append(lines, snap.nodes.causes()...)
 	if len(snap.untested) > 0 {
 		lines = append(lines, snap.untestedNote())

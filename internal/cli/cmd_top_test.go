@@ -32,6 +32,25 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 	requireUsageError(t, call(t, f.env, "top", "--count=-1"), "--count -1 must be 1 or more")
 }
 
+func TestTop_NamesALockInDoubt(t *testing.T) {
+	f := longFleet(t)
+	f.setLockKeys(t, "a", "", "")
+	require.NotContains(t, call(t, f.env, "top", "--count=1").out, "in_doubt")
+
+	f.servers[2].Kill()
+	r := call(t, f.env, "top", "--count=1")
+	require.Equal(t, 0, r.code, r.err)
+	require.Regexp(t, `held=0 .* in_doubt="\\"job\\" may be held: `, r.out)
+
+	var j snapshotJSON
+	require.NoError(t, json.Unmarshal([]byte(call(t, f.env, "top", "--json", "--count=1").out), &j))
+	require.Equal(t, []string{"job"}, j.InDoubt)
+	require.Empty(t, j.Held)
+
+	screen := snapshot{isReadable: true, inDoubt: []string{"job"}}.lines("*", 80)
+	require.Contains(t, screen[2], `"job" may be held: `)
+}
+
 // The callers of one process outweigh two processes with one caller each.
 func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 	f := longFleet(t)
