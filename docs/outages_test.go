@@ -124,6 +124,40 @@ func TestTheOutageTableSaysWhichLeasesAFlushEnds(t *testing.T) {
 	}
 }
 
+// A client counts the server's uptime as of its last connection check, which may be a minute old. So it is not enough
+// that the client has known the server for a while.
+func TestAFlushUnderSentinel_CostsTheShortQuarantineAfterTheManualsTimes(t *testing.T) {
+	const short, long = 12 * time.Second, 24 * time.Second
+	manual := page(t, "docs/quarantine.md")
+	uptime := secondsIn(t, manual, `short if the server has run for (\d+) s`)
+	known := secondsIn(t, manual, `the client that notices has known it for (\d+) s`)
+
+	// Both times count from the server's start.
+	quarantine := func(connectAt, flushAt time.Duration) time.Duration {
+		return measureQuarantine(t, "Sentinel", func(t *testing.T, s outageStage, _ *redlock.Locker) {
+			time.Sleep(connectAt)
+			locker := s.newLocker(t)
+			require.NoError(t, locker.Init(t.Context()))
+			for range (flushAt - connectAt) / time.Second {
+				require.NoError(t, locker.Health(t.Context()).Err())
+				time.Sleep(time.Second)
+			}
+
+			s.flushAll()
+			_, err := locker.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrQuarantined)
+		})
+	}
+
+	for connectAt := time.Duration(0); connectAt <= uptime; connectAt += time.Second {
+		require.Equal(t, short, quarantine(connectAt, max(uptime, connectAt+known)), "for a client that connects after %v", connectAt)
+	}
+
+	require.Equal(t, long, quarantine(0, 20*time.Second), "for a server that has just started")
+	require.Greater(t, quarantine(12*time.Second, uptime-4*time.Second), short, "a little less uptime")
+	require.Greater(t, quarantine(uptime, uptime+known-2*time.Second), short, "a client that has known the server a little less")
+}
+
 type outageRow struct{ topology, quarantine, wait, leases string }
 
 // outageTable returns the table's rows by "topology: event", and the text of its section.
