@@ -147,9 +147,9 @@ func (h Health) Voting() (n int) {
 }
 
 // Err returns nil if a quorum of the nodes votes, and otherwise the reason why no lock can be acquired. The error
-// matches [ErrNoQuorum] or [ErrConfig], and names the nodes that do not vote. If the context ended the check before a
-// quorum had answered, Err returns the context's error. Once Shutdown or Close has begun, it returns [ErrClosed]. For
-// [Sharded.Health] it joins the errors of all groups that cannot lock.
+// matches [ErrNoQuorum] or [ErrConfig], or both if misconfigured nodes leave no quorum, and names the nodes that do not
+// vote. If the context ended the check before a quorum had answered, Err returns the context's error. Once Shutdown or
+// Close has begun, it returns [ErrClosed]. For [Sharded.Health] it joins the errors of all groups that cannot lock.
 func (h Health) Err() error {
 	need := rules{}.Majority(len(h.Nodes))
 	voting := h.Voting()
@@ -172,7 +172,8 @@ func (h Health) Err() error {
 			all = appendNode(all, node.Node, "health", node.Err)
 		}
 	}
-	return &QuorumError{N: len(h.Nodes), Need: need, Granted: voting, Failed: len(h.Nodes) - voting, Nodes: all}
+	err := &QuorumError{N: len(h.Nodes), Need: need, Granted: voting, Failed: len(h.Nodes) - voting, Nodes: all}
+	return quorumRule{len(h.Nodes), need}.withKinds(err)
 }
 
 // Health checks whether each node votes. It sends each node one small request on the connection that locks use, except
@@ -216,8 +217,9 @@ func (l *Locker) Health(ctx context.Context) Health {
 // A server that has evicted keys under an allkeys-* policy may have evicted a seal, so it gets the quarantine, too, and
 // Init returns nil. InitForce skips that quarantine.
 //
-// Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
-// for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
+// Other errors have a *[QuorumError] ([ErrNoQuorum]) if a node does not answer, and match [ErrConfig] for a misconfigured
+// node. They also do for seals of other settings and for keys under the prefix; nothing is written then. Concurrent calls
+// with the same settings all succeed.
 func (l *Locker) Init(ctx context.Context) error { return l.initNodes(ctx, false) }
 
 // InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
@@ -236,7 +238,13 @@ func (l *Locker) initNodes(ctx context.Context, force bool) error {
 	if err == nil && did.Waiting {
 		l.log.Warn("init in quarantine", "redlock: Init does not end a quarantine: some nodes do not vote until theirs is over, and Locker.Check says for how long")
 	}
-	return err
+
+	// A node in quarantine has answered, so it makes for ErrNoQuorum only where it does for an acquire.
+	rule := l.everyNode()
+	if errors.Is(err, ErrQuarantined) {
+		rule = l.majority()
+	}
+	return l.withSealMismatch(rule.withKinds(err))
 }
 
 // SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
@@ -259,7 +267,8 @@ type SealReport struct {
 // after a configuration error ([ErrConfig]), and does not wait for a quarantine to end.
 //
 // The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
-// *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
+// *[NodeError] for each node that may not be. If those nodes would fail an acquire, it matches [ErrNoQuorum] or ErrConfig
+// as that would. If ctx is done or the Locker is closed, there are no reports.
 func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
 	all, err := change.SealAll(ctx, l.nodes, wait, nil)
 	if err != nil {
@@ -274,7 +283,7 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 			failed = appendNode(failed, r.Node, "seal", r.Err)
 		}
 	}
-	return reports, failed.ErrorOrNil()
+	return reports, l.withSealMismatch(l.majority().withKinds(failed.ErrorOrNil()))
 }
 
 // Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithCacheMode], [WithBestEffort]), so that it
@@ -291,7 +300,7 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 // with the new settings.
 func (l *Locker) Reseal(ctx context.Context) error {
 	_, err := change.Reseal(ctx, l.nodes)
-	return err
+	return l.everyNode().withKinds(err)
 }
 
 // Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
@@ -319,7 +328,7 @@ func (l *Locker) Reseal(ctx context.Context) error {
 // what to do, and whether nodes are closed.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
 	_, err := l.changeList(ctx, change.Reconfigure, from, gone)
-	return err
+	return l.everyNode().withKinds(err)
 }
 
 // UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
@@ -332,7 +341,7 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 // already opened, the error matches [ErrConfig]: finish the change, and then move back with another Reconfigure.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
 	_, err := l.changeList(ctx, change.UndoReconfigure, to, gone)
-	return err
+	return l.everyNode().withKinds(err)
 }
 
 // Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
@@ -347,7 +356,7 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 // old list still run: shut the node down, or stop those clients.
 func (l *Locker) Retire(ctx context.Context) error {
 	_, err := change.Retire(ctx, l.nodes)
-	return err
+	return l.everyNode().withKinds(err)
 }
 
 // listChange is change.Reconfigure or change.UndoReconfigure.

@@ -43,8 +43,8 @@ var (
 // bad argument.
 //
 // One node is enough for ErrSealed, once it has answered. An acquire matches the other kinds only if the misconfigured
-// nodes leave no quorum. [Locker.Health] and [Locker.Held] report that case as [ErrNoQuorum], but the error in each
-// [NodeHealth] has its node's kind.
+// nodes leave no quorum. The same goes for calls that take no lock, such as [Locker.Health] and [Locker.Held]. Their
+// error may match [ErrNoQuorum] as well, so test for ErrConfig first.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
 	ErrDenied = diag.ErrDenied
@@ -98,7 +98,10 @@ func (e *NodeError) Unwrap() error { return e.Err }
 
 // hiddenConfigError hides a single node's ConfigError from errors.Is, since a call matches ErrConfig only if no quorum
 // is possible without the misconfigured nodes (promise P2). errors.As still finds the ConfigError.
-type hiddenConfigError struct{ conf *ConfigError }
+type hiddenConfigError struct {
+	conf *ConfigError
+	kind diag.Kind // for withKinds, which judges all nodes together
+}
 
 func (e hiddenConfigError) Error() string { return e.conf.Error() }
 
@@ -114,7 +117,7 @@ func (e hiddenConfigError) As(target any) bool {
 // newNodeError returns a NodeError that does not match ErrConfig through a ConfigError; see hiddenConfigError.
 func newNodeError(node, op string, err error) *NodeError {
 	if conf, ok := errtype.As[*ConfigError](err); ok {
-		err = hiddenConfigError{conf}
+		err = hiddenConfigError{conf, diag.KindOf(err)}
 	}
 	return &NodeError{Node: node, Op: op, Err: err}
 }

@@ -33,6 +33,8 @@ type QuorumError struct {
 	late   bool   // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
 	paused bool   // nobody holds the lock, but a crash pause is in force
 	advice string // what the caller can do about a missing quorum; see withQuorumAdvice
+
+	config *diag.Config // set if a call that takes no lock lacks a quorum because of misconfigured nodes; see withKinds
 }
 
 // isHeld reports whether e matches ErrHeld rather than ErrNoQuorum. No error matches both (promise P1).
@@ -84,7 +86,8 @@ func (e *QuorumError) Error() string {
 	return b.String()
 }
 
-// Is reports whether target is the one of [ErrHeld] and [ErrNoQuorum] that applies.
+// Is reports whether target is the one of [ErrHeld] and [ErrNoQuorum] that applies. For a call that takes no lock,
+// target may also be [ErrConfig] or one of its kinds, if the misconfigured nodes leave no quorum.
 func (e *QuorumError) Is(target error) bool {
 	switch target {
 	case ErrHeld:
@@ -92,7 +95,7 @@ func (e *QuorumError) Is(target error) bool {
 	case ErrNoQuorum:
 		return !e.isHeld()
 	}
-	return false
+	return e.config != nil && e.config.Is(target)
 }
 
 // Unwrap returns the errors of the nodes.

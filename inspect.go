@@ -70,7 +70,8 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 // whether a lock is free.
 //
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
-// its Name. A list of nodes that is not in force is an [ErrConfig], as for [Locker.Inspect].
+// its Name. It also matches [ErrConfig] if misconfigured nodes are the cause, as for an acquire. A list of nodes that is
+// not in force is an ErrConfig, as for [Locker.Inspect].
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return l.list(ctx, pattern, inspect.Names, func(s Status) bool { return s.Held })
 }
@@ -100,7 +101,7 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 		err = l.nodes.RequireInForce(ctx, pattern, "") // after the scan, which may outlast a change of the nodes
 	}
 	if err != nil {
-		return nil, err
+		return nil, l.majority().withKinds(err)
 	}
 	return all, nil
 }
@@ -135,7 +136,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	}
 
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {
-		return err
+		return l.majority().withKinds(err)
 	}
 
 	// If this Locker has the lease, it must stop handing it over before the keys go.
@@ -168,5 +169,5 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		return nil
 	}
 	e.Nodes = all
-	return e
+	return l.majority().withKinds(e)
 }

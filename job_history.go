@@ -246,7 +246,7 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 		return err
 	})
 	if s.Period == nil {
-		return nil, err
+		return nil, l.majority().withKinds(err)
 	}
 	if err != nil && !errors.Is(err, ErrNoQuorum) { // a run counts even if only one node shows it
 		return nil, err
@@ -279,7 +279,7 @@ func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 		return err
 	})
 	if err != nil {
-		return JobStatus{}, err
+		return JobStatus{}, l.majority().withKinds(err)
 	}
 	return job, nil
 }
@@ -312,7 +312,7 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 		err = l.nodes.RequireInForce(ctx, pattern, "") // after the scan, which may outlast a change of the nodes
 	}
 	if err != nil {
-		return nil, err
+		return nil, l.majority().withKinds(err)
 	}
 
 	names = slices.DeleteFunc(names, func(name string) bool { return l.checkName(name) != nil })
@@ -328,7 +328,7 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 
 		for i, job := range jobs {
 			if errs[i] != nil {
-				return nil, errs[i]
+				return nil, l.majority().withKinds(errs[i])
 			}
 			if len(job.Runs) > 0 {
 				all = append(all, job)

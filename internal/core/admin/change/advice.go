@@ -42,7 +42,7 @@ func newListName() string { return diag.ForReader("the Locker's nodes", "--to") 
 
 // refuse returns a configuration error about p.
 func (p *participant) refuse(format string, args ...any) error {
-	return diag.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
+	return diag.OtherSeal.Wrong("node "+p.name(), "", fmt.Sprintf(format, args...))
 }
 
 // movedTo describes the target of the move that wrote p's seal, for error messages. Without a record only the list
