@@ -43,7 +43,7 @@ var (
 // bad argument.
 //
 // One node is enough for ErrSealed, once it has answered. An acquire matches the other kinds only if the misconfigured
-// nodes leave no quorum. The same goes for calls that take no lock, such as [Locker.Health] and [Locker.Held]. Their
+// nodes leave no quorum. The same goes for calls that take no lock, such as [Locker.Health] and [Lease.Extend]. Their
 // error may match [ErrNoQuorum] as well, so test for ErrConfig first.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.

@@ -55,9 +55,17 @@ func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try f
 	})
 }
 
-// advise adds the advice on WithQuorumWait to an error of the Lease. A program of package redsync has no such option.
+// advise completes an error of the Lease for its caller: with the kinds of ErrConfig if misconfigured nodes leave no quorum,
+// and otherwise with the advice on WithQuorumWait. A program of package redsync knows neither.
 func (h *hold) advise(err error, deadline time.Time) error {
-	if h.options().byValue != nil {
+	q, ok := err.(*QuorumError) //nolint:errorlint // a LostError keeps its one kind
+	if !ok || q.isHeld() || h.options().byValue != nil {
+		return err
+	}
+
+	own := *q // withKinds changes it, and several calls may share q
+	err = h.driver.l.majority().withKinds(&own)
+	if own.config != nil {
 		return err
 	}
 	return withQuorumAdvice(err, deadline)

@@ -107,8 +107,22 @@ func TestExtend_NamesAMissingCommand_OnRedis(t *testing.T) {
 
 		err = lease.Extend(t.Context(), time.Minute)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorIs(t, err, redlock.ErrDenied)
+		require.NotContains(t, err.Error(), "WithQuorumWait", "waiting does not help")
 		require.Regexp(t, "'"+command+"'|: "+strings.ToUpper(command), err)
 	}
+}
+
+func TestRelease_NamesAMissingCommand_OnRedis(t *testing.T) {
+	a, l := lacking(t, "")
+	lease, err := l.TryAcquire(t.Context(), "x")
+	require.NoError(t, err)
+	a.Allow(t, a.Rules+" -del -set")
+
+	err = lease.Release(t.Context())
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	require.ErrorIs(t, err, redlock.ErrDenied)
+	require.Regexp(t, "'del'|: DEL", err)
 }
 
 // A release would reserve the lock for an entry whose waiter cannot use it.
