@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/hashicorp/go-multierror"
 
@@ -81,7 +82,19 @@ func (l *Locker) withSealMismatch(err error) error {
 }
 
 // alsoMatching returns an error that reads as err, and matches both err and also.
-func alsoMatching(err, also error) error { return &widenedError{err, also} }
+func alsoMatching(err, also error) error {
+	list, isList := err.(*multierror.Error) //nolint:errorlint // the result must keep this type, which callers may assert
+	if !isList {
+		return &widenedError{err, also}
+	}
+
+	// A list matches what its entries do. The last one takes the kind, so that errors.As still prefers the nodes' own
+	// details. It is copied, since also may contain the list.
+	entries := slices.Clone(list.Errors)
+	last, _ := errtype.As[*NodeError](entries[len(entries)-1]) // appendNode makes every list
+	entries[len(entries)-1] = &NodeError{Node: last.Node, Op: last.Op, Err: &widenedError{last.Err, also}}
+	return &multierror.Error{Errors: entries, ErrorFormat: list.ErrorFormat}
+}
 
 type widenedError struct{ err, also error }
 

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-multierror"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -236,6 +237,23 @@ func TestSeal_HasNoKindForAMinority(t *testing.T) {
 			require.Equal(t, strings.Fields(want), kindsOf(err))
 		})
 	}
+}
+
+// go-multierror tells its users to assert the list's type.
+func TestSeal_KeepsItsListOfNodeErrorsWhenItGainsAKind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		mems[0].Kill()
+		mems[1].Kill()
+
+		_, err := locktest.OverMem(t, mems, locktest.NoLog).Seal(t.Context(), 0)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+		list, ok := err.(*multierror.Error) //nolint:errorlint // as such a program does
+		require.True(t, ok, "%T", err)
+		require.Len(t, list.Errors, 2)
+		require.IsType(t, &redlock.NodeError{}, list.Errors[1]) //nolint:testifylint // the same
+	})
 }
 
 func TestInit_HasTheKindOfOneNodeThatFailsAtAnyStep(t *testing.T) {
