@@ -60,23 +60,51 @@ func TestMissingCommand_OnAMinorityStopsNoLock_OnRedis(t *testing.T) {
 }
 
 func TestRelease_FreesTheLockWithoutDEL_OnRedis(t *testing.T) {
+	for _, rules := range []string{"-del", "-del -pexpire"} {
+		t.Run(rules, func(t *testing.T) {
+			a, l := lacking(t, rules)
+			const lastsAtMost = 3 * time.Millisecond // on Redis 6.0 without both commands
+
+			for range 2 {
+				lease, err := l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"), redlock.WithCrashPause(time.Hour))
+				require.NoError(t, err)
+				require.NoError(t, lease.Release(t.Context()))
+				time.Sleep(lastsAtMost)
+			}
+
+			lease, err := l.TryAcquire(t.Context(), "y")
+			require.NoError(t, err)
+			require.NoError(t, l.Break(t.Context(), "y", lease.Token()))
+			time.Sleep(lastsAtMost)
+			require.Zero(t, a.Admins[0].Exists(t.Context(), "lock:y").Val())
+		})
+	}
+}
+
+// fillMemory makes a server refuse the commands that take memory.
+func fillMemory(t *testing.T, a *locktest.ACLServers) {
+	t.Helper()
+	require.NoError(t, a.Admins[0].ConfigSet(t.Context(), "maxmemory", "1").Err())
+}
+
+func TestRelease_FreesTheLockOnAFullServerWithoutDEL_OnRedis(t *testing.T) {
 	a, l := lacking(t, "-del")
-	if version := redistest.Info(a.Admins[0].Info(t.Context(), "server").Val(), "redis_version"); !backend.AtLeast(version, 6, 2) {
-		t.Skip("SET takes a time of day from 6.2 on")
-	}
+	lease, err := l.TryAcquire(t.Context(), "x")
+	require.NoError(t, err)
+	fillMemory(t, a)
 
-	for range 2 {
-		lease, err := l.TryAcquire(t.Context(), "x", redlock.WithLabel("me"), redlock.WithCrashPause(time.Hour))
-		require.NoError(t, err)
-		require.NoError(t, lease.Release(t.Context()))
-	}
+	require.NoError(t, lease.Release(t.Context()))
+	require.Zero(t, a.Admins[0].Exists(t.Context(), "lock:x").Val())
+}
 
-	t.Run("and so does Break", func(t *testing.T) {
-		lease, err := l.TryAcquire(t.Context(), "y")
-		require.NoError(t, err)
-		require.NoError(t, l.Break(t.Context(), "y", lease.Token()))
-		require.Zero(t, a.Admins[0].Exists(t.Context(), "lock:y").Val())
-	})
+// The scripts try some writes that take no memory. After such a write, a full server would accept all others.
+func TestFullServer_TakesNoReaderAndNoQueueEntry_OnRedis(t *testing.T) {
+	a, l := lacking(t, "")
+	fillMemory(t, a)
+
+	_, err := l.AcquireShared(t.Context(), "x", redlock.WithWait(0))
+	require.ErrorContains(t, err, "OOM")
+	require.ErrorContains(t, enqueue(t, a), "OOM")
 }
 
 func TestRelease_KeepsOnlyTheMinHoldWithoutPEXPIRE_OnRedis(t *testing.T) {
@@ -117,7 +145,7 @@ func TestRelease_NamesAMissingCommand_OnRedis(t *testing.T) {
 	a, l := lacking(t, "")
 	lease, err := l.TryAcquire(t.Context(), "x")
 	require.NoError(t, err)
-	a.Allow(t, a.Rules+" -del -set")
+	a.Allow(t, a.Rules+" -del -pexpire -set")
 
 	err = lease.Release(t.Context())
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -125,23 +153,29 @@ func TestRelease_NamesAMissingCommand_OnRedis(t *testing.T) {
 	require.Regexp(t, "'del'|: DEL", err)
 }
 
-// A release would reserve the lock for an entry whose waiter cannot use it.
-func TestQueue_TakesNoEntryWithoutItsCommands_OnRedis(t *testing.T) {
-	a := locktest.StartACL(t, 1)
+// enqueue asks the first server for an entry in the queue of the lock "x". It requires that a refusal has left no queue.
+func enqueue(t *testing.T, a *locktest.ACLServers) (refusal error) {
+	t.Helper()
 	poll := waiters.QueueCall(backend.Register, "lock:x", "")
 	poll.Who = "redlock:wake:nobody.1w"
 	poll.Number = 1
 	poll.Lease = time.Minute
 	poll.Count = 1
 
+	conn, err := locktest.DialerOf(a.Nodes[0]).Dial(t.Context(), 5*time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+
+	reply := redistest.Do(t, conn, poll)[0]
+	require.Equal(t, reply.Err == nil, a.Admins[0].Exists(t.Context(), poll.QueueKey).Val() == 1, reply.Err)
+	return reply.Err
+}
+
+// A release would reserve the lock for an entry whose waiter cannot use it.
+func TestQueue_TakesNoEntryWithoutItsCommands_OnRedis(t *testing.T) {
+	a := locktest.StartACL(t, 1)
 	for _, command := range []string{"exists", "zscore", "zrem", "pexpire"} {
 		a.Allow(t, a.Rules+" -"+command)
-		conn, err := locktest.DialerOf(a.Nodes[0]).Dial(t.Context(), 5*time.Second)
-		require.NoError(t, err)
-		reply := redistest.Do(t, conn, poll)[0]
-		conn.Close()
-
-		require.Regexp(t, "(?i)"+command, reply.Err)
-		require.Zero(t, a.Admins[0].Exists(t.Context(), poll.QueueKey).Val(), command)
+		require.Regexp(t, "(?i)"+command, enqueue(t, a))
 	}
 }

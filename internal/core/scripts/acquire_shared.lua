@@ -17,6 +17,7 @@ end
 -- A reader that could not be removed would pass for a holder. So the first one tries what its release needs, and fails
 -- here if the server lacks one of these commands.
 if what == 'none' then
+  redis.call('ZADD', KEYS[1], 'XX', 0, '') -- changes nothing; a full server checks only a script's first write
   redis.call('ZRANGE', KEYS[1], 0, 0)
   redis.call('ZRANGEBYSCORE', KEYS[1], 0, 0)
   redis.call('ZSCORE', KEYS[1], '')

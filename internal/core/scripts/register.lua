@@ -33,6 +33,7 @@ end
 -- A release reserves the lock for the first entry. If that waiter could not take its turn or leave, the reservation would
 -- pass for a holder. So a new entry first tries those commands. If one fails, the waiter polls without the queue.
 if ARGV[2] ~= '0' and head ~= who and not redis.call('ZSCORE', ends, who) then
+  redis.call('ZADD', queue, 'XX', 0, '') -- changes nothing; a full server checks only a script's first write
   redis.call('EXISTS', queue)
   redis.call('ZREM', queue, '')
   redis.call('PEXPIRE', queue, math.max(lease, redis.call('PTTL', queue)))

@@ -28,7 +28,7 @@ func lackOf(command string, inCacheMode bool) lack {
 	case "EXISTS":
 		return lack{Problem, false, "callers that have to wait fail, and so do read locks and multi-locks"}
 	case "DEL":
-		return lack{Warning, false, "locks are released with SET instead, and a change of the mode may fail"}
+		return lack{Warning, false, "a release lets the key expire instead, and a change of the mode may fail"}
 	case "PUBLISH":
 		return lack{Warning, false, "waiters are not woken and have to poll"}
 	case "ZPOPMIN":
