@@ -39,7 +39,7 @@ type hardened struct {
 }
 
 // Each use does its work or fails with the command's name, and check fails exactly if an exclusive lock has.
-func TestMissingCommand_IsNeverSilent_OnRedis(t *testing.T) {
+func TestMissingCommand_IsNeverSilent(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 
@@ -173,7 +173,8 @@ func (h *hardened) requireOutcome(t *testing.T, r said) (hasSucceeded bool) {
 func (h *hardened) requireNamed(t *testing.T, message string) {
 	t.Helper()
 	whole, _, _ := strings.Cut(h.command, "|")
-	require.Regexp(t, `'`+whole+`['|]|\b`+strings.ToUpper(whole)+`\b`, strings.ReplaceAll(message, "ACL SETUSER", ""))
+	quoted := "['`]" + whole + "['`|]" // Redis 6 has backticks
+	require.Regexp(t, quoted+`|\b`+strings.ToUpper(whole)+`\b`, strings.ReplaceAll(message, "ACL SETUSER", ""))
 }
 
 // playLongJobAndWaiter runs a job until its lease has been renewed, while another waits for its lock.
