@@ -110,6 +110,7 @@ func TestScenarios(t *testing.T) {
 			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "late-grant": clean, "lost-reply": clean,
 			"minority-holder": clean, "minority-waiter": clean, "stall-acquire": clean, "crash-acquire": clean, "stall-release": clean, "crash-release": clean,
 			"stall-renewal": clean, "fail-acquire": clean, "fail-renewal": clean, "fail-release": clean,
+			"minority-dead": clean, "minority-silent": clean, "rolling-restart": clean,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},
 		{"--self-hosted 1 --as sentinel --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},

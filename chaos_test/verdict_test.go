@@ -30,10 +30,12 @@ const (
 )
 
 // Values of trial.before. isSlow delays every copy but client1. isIdle makes client2 send requests, but none for the
-// lock.
+// lock. usesOneServer leaves the program only the first server.
 const (
 	isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
 	isIdle = `[ $CHAOS_CLIENT != client2 ] || exec redis-cli -u redis://$REDLOCK_NODES -r -1 -i 0.1 exists health`
+
+	usesOneServer = `REDLOCK_NODES=${REDLOCK_NODES%%,*}`
 )
 
 // playTrials plays the trials side by side, since they mostly wait.
@@ -137,7 +139,7 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"1", "pause", "get-expire", "", passes, ""},
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
-		{"1", "stall-acquire", "setnx-expire", "", showsNothing, "did not come free"},
+		{"1", "stall-acquire", "setnx-expire", "", showsNothing + "|" + judge.RuleNeverFree, "did not come free"}, // a SETNX that times out leaves its key
 	}
 
 	// Each bug gets a control: the same lock without the bug must pass the same scenario.
@@ -225,6 +227,46 @@ func TestProgress_BugsAreToldFromHabits(t *testing.T) {
 		{"1", "long-work", "cools-down", "", passes, ""},
 		{"1", "long-work", "silent host-token prepares", "", passes, ""},
 		{"1", "crash", "adds", "", passes, ""},
+	})
+}
+
+// TestProgress_EachChangeNamesItsBug plays a bug for each change of the rule of progress that TestErrorPaths_AreTried lacks, and
+// one that only the ending shows.
+func TestProgress_EachChangeNamesItsBug(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "4s", []trial{
+		{"3", "minority-silent", "patient", "", judge.RuleNeedsAll, ""},
+		{"3", "rolling-restart", "loads-once", "", judge.RuleStuck, ""},
+		{"1", "cut-off", "stops-renewing", "", twoHolders, ""},
+		{"3", "minority-dead", "", usesOneServer, showsNothing, "no minority to lose"},
+	})
+}
+
+// TestProgress_ALockMustGoOn checks the rows of docs/design/chaos.md in which a lock stops working, and their controls.
+//
+//gotest:campaign
+func TestProgress_ALockMustGoOn(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "10s", []trial{
+		{"5", "minority-dead", "needs-all", "", judge.RuleNeedsAll, ""},
+		{"3", "minority-dead", "needs-last", "", judge.RuleNeedsAll, ""},
+		{"3", "minority-dead", "renews-on-all", "", judge.RuleNeedsAll, ""},
+		{"1", "rolling-restart", "frees-once", "", judge.RuleNeverFree, ""},
+		{"3", "minority-silent", "needs-replies", "", judge.RuleNeedsAll, ""},
+		{"1", "fail-release", "stays-locked", "", judge.RuleStuck, "at the EVAL"},
+		{"1", "crash", "awaits-release", "", judge.RuleStuck, ""},
+
+		{"3", "minority-dead", "greedy", "", passes, ""},
+		{"5", "minority-silent", "", "", passes, ""},
+		{"3", "minority-silent", "in-turn", "", showsNothing, "no time to work"},
+		{"1", "rolling-restart", "exits", "", passes, ""},
+		{"1", "pause", "retires", "", passes, "did not lock again"},
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -40,6 +41,7 @@ type clientSet struct {
 // process is one process of a client. Later ones of the same client are named client1#2, client1#3 and so on.
 type process struct {
 	name     string
+	client   int // its index
 	file     string
 	cmd      *exec.Cmd
 	stdin    io.WriteCloser
@@ -51,10 +53,18 @@ type process struct {
 	err      error         // of Wait, once done
 	isKilled bool          // the test has killed it; under clientSet.mu
 	mayEnd   bool          // a scenario's fault has affected it, so it may give up; under clientSet.mu
+	isPaused atomic.Bool
 }
 
 // clientName is how faults and histories call a client.
 func clientName(i int) string { return fmt.Sprint("client", i+1) }
+
+// indexOfClient returns the index of the client that a copy belongs to. The work log accepts no other names than those of copies.
+func indexOfClient(copyName string) int {
+	name, _, _ := strings.Cut(copyName, "#")
+	number, _ := strconv.Atoi(strings.TrimPrefix(name, "client"))
+	return max(0, number-1)
+}
 
 func newClientSet(r *run) (*clientSet, error) {
 	exe, err := os.Executable()
@@ -120,7 +130,7 @@ func (cs *clientSet) spec(i, generation int) builtin.Spec {
 	o.File = filepath.Join(cs.dir, o.Client+".jsonl")
 	if c.usesWorkLog() {
 		o.File = cs.r.workLog.file.Name()
-		o.Hold = c.hold()
+		o.Hold = c.holdOf(i)
 	}
 	return o
 }
@@ -142,12 +152,12 @@ func (cs *clientSet) start(i int) (*process, error) {
 
 	generation := 1
 	for _, p := range cs.all {
-		if name, _, _ := strings.Cut(p.name, "#"); name == clientName(i) {
+		if p.client == i {
 			generation++
 		}
 	}
 	o := cs.spec(i, generation)
-	p := &process{name: o.Client, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(testbed.Tail), done: make(chan struct{})}
+	p := &process{name: o.Client, client: i, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(testbed.Tail), done: make(chan struct{})}
 
 	prepare := cs.builtIn
 	if cs.r.c.Program != nil {
@@ -299,10 +309,16 @@ func (cs *clientSet) current(i int) *process {
 	return cs.latest[i]
 }
 
-// pause stops a client with SIGSTOP, until resume.
-func (cs *clientSet) pause(i int) error { return cs.current(i).signal(sigStop) }
+// pause stops the process with SIGSTOP, until resume.
+func (p *process) pause() error {
+	p.isPaused.Store(true)
+	return p.signal(sigStop)
+}
 
-func (cs *clientSet) resume(i int) { _ = cs.current(i).signal(sigCont) }
+func (p *process) resume() {
+	p.isPaused.Store(false)
+	_ = p.signal(sigCont)
+}
 
 // replace kills a client and starts another in its place.
 func (cs *clientSet) replace(i int) error {

@@ -73,6 +73,7 @@ type Config struct {
 
 	scenario  *scenario // the scenario that this run plays; nil for random faults
 	onStarted func()    // lets another scenario start; may be called again
+	pulse     *pulse    // of the machine, while scenarios are played
 	members   int       // the number of members, once a user's Clusters have been looked up
 	noClocks  bool      // the servers' clocks cannot be set on this machine
 }
@@ -187,12 +188,13 @@ func (c Config) bypassesProxies() bool {
 // validity is how long a holder trusts one renewal.
 func (c Config) validity() time.Duration { return min(c.TTL, c.MaxTTL) }
 
-// hold is how long clients that write a work log are to hold a lock.
-func (c Config) hold() time.Duration {
-	if c.scenario == nil {
-		return usualHold * c.TTL
+// holdOf is how long a client that writes a work log is to hold a lock.
+func (c Config) holdOf(client int) time.Duration {
+	ttls := usualHold
+	if c.scenario != nil && c.scenario.holdOf != nil {
+		ttls = c.scenario.holdOf(client)
 	}
-	return time.Duration(cmp.Or(c.scenario.hold, usualHold)) * c.TTL
+	return time.Duration(ttls) * c.TTL
 }
 
 // quarantine is how long a node does not vote after it may have lost keys. It is longer for nodes that can fail over,

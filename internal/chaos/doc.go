@@ -21,6 +21,8 @@
 //     clients share. A gate is a hook in a proxy that sees each message, and can hold it back or let it fail.
 //   - The sweep records the requests of a copy that runs alone (the solo run). Each request or reply is a place, at
 //     which another play pauses or kills a copy (the swept client), or lets its request fail; see package sweep.
+//   - A turn is a hold that the test waits for. The ending of every scenario gives one to the copy that the fault has hit,
+//     and one to another. If a turn does not come, that is a standstill, which the rule of progress tries to explain.
 //   - A story is the holds, faults and requests that led to a violation.
 //
 // # Packages

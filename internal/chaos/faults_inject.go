@@ -198,7 +198,7 @@ func (r *run) clientName(f *fault.Fault) string {
 func (r *run) apply(ctx context.Context, f *fault.Fault, i int) error {
 	switch f.Kind {
 	case fault.PauseClient:
-		return r.clients.pause(i)
+		return r.clients.current(i).pause()
 	case fault.KillClient:
 		return r.clients.replace(i)
 	case fault.CutClient:
@@ -223,7 +223,7 @@ func (r *run) undo(ctx context.Context, f *fault.Fault, i int) error {
 	switch {
 	case f.Kind == fault.PauseClient:
 		r.traffic.NoteWake(r.clients.current(i).name, time.Now())
-		r.clients.resume(i)
+		r.clients.current(i).resume()
 		return nil
 	case f.Kind == fault.CutClient:
 		r.testbed.HealSide(r.c.sideOf(i))

@@ -76,6 +76,7 @@ type Result struct {
 	isRace          bool              // the two holders acquired the lock at the same moment
 	isBeforeFault   bool              // the violation came before the scenario's fault
 	isBlocked       bool              // see scenarioPlay
+	isKeptByACopy   bool              // see scenarioPlay
 	isOnMinority    bool              // see scenarioPlay
 	programErr      *ProgramError     // the failure that has ended the scenario, or nil
 }

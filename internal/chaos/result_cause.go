@@ -115,8 +115,13 @@ func (t table) originOf(row *Row) *Row {
 	}
 
 	simpler := append([]string{withoutFault}, row.scenario.includes...)
-	if row.symptom() == judge.RuleNeverFree { // any scenario may kill a holder to apply that rule
+
+	// Any scenario may kill a holder that keeps the lock. A key that then stays is the bug of a crash, even in long-work.
+	switch {
+	case row.symptom() == judge.RuleNeverFree:
 		simpler[0] = withCrash
+	case isOfProgress(row.Violations[0].Rule) && row.Name != withoutFault:
+		simpler = append(simpler, withCrash)
 	}
 
 	for _, name := range simpler {
@@ -136,8 +141,11 @@ func (t table) originOf(row *Row) *Row {
 }
 
 // symptom returns the rule that a row has found broken. "Granted twice" counts as an overlap, since only chance decides
-// whether a second grant leads to one.
+// whether a second grant leads to one. A lock that a living copy keeps closed has another bug than a key that stays by itself.
 func (row *Row) symptom() string {
+	if row.run.isKeptByACopy {
+		return "kept by a copy"
+	}
 	if rule := row.Violations[0].Rule; rule != judge.RuleTwice {
 		return rule
 	}

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
@@ -26,8 +27,10 @@ type scenario struct {
 	includes []string
 
 	startsClients   bool // the script starts the clients, and its error alone says whether the play is evidence
-	recordsRequests bool // the script reads the clients' requests, from their start
-	hold            int  // $CHAOS_HOLD in TTLs; 0 is usualHold
+	recordsRequests bool // the clients' requests are read from their start, which lets the ending check a release too
+
+	// holdOf returns a client's $CHAOS_HOLD in TTLs. If it is nil, all have usualHold.
+	holdOf func(client int) int
 
 	hasThird   bool            // a third client competes
 	aof        testbed.AOFMode // the persistence of the plain servers
@@ -39,7 +42,7 @@ type scenario struct {
 	beyond     bool // redlock fails it too, so it counts only where it is asked for by name
 }
 
-// only returns the faults of a scenario that has one, of a client.
+// only returns the faults of a scenario that has one, and whose script chooses the target.
 func only(kind fault.Kind) func(Config) (before, during fault.Fault) {
 	return func(Config) (_, _ fault.Fault) { return fault.Fault{}, fault.Fault{Kind: kind} }
 }
@@ -132,7 +135,7 @@ var scenarios = []*scenario{
 			return fault.Fault{}, fault.Fault{Kind: fault.HoldDown, Nodes: c.all(), OneSide: true}
 		},
 	},
-	partOfSweep("late-grant", "a grant is heard of at once", pausesIn(sweep.Acquire, sweep.AtReply), upToLateRelease, "stall-acquire"),
+	partOfSweep("late-grant", "a grant is heard of at once", pausesIn(sweep.Acquire, sweep.AtReply), upToLateRelease, "stall-acquire", "crash-acquire"),
 	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(fault.LoseReply), script: (*scenarioPlay).misleadWaiter},
 	{
 		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*scenarioPlay).hinderHolder,
@@ -148,7 +151,22 @@ var scenarios = []*scenario{
 			return c.inBareQuorum(), fault.Fault{Kind: fault.Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
 	},
-	partOfSweep("stall-acquire", "no acquire stalls halfway", pausesIn(sweep.Acquire, sweep.BeforeRequest), upToLateRelease),
+	{
+		name: "minority-dead", breaks: "no server is down", lacks: lacksSelfHostedMinority, script: (*scenarioPlay).loseMinority,
+		includes: []string{withoutFault, "cut-off", "lost-reply"}, faults: only(fault.Refuse), recordsRequests: true,
+	},
+	{
+		name: "minority-silent", breaks: "every server answers or refuses", lacks: lacksSelfHostedMinority, script: (*scenarioPlay).loseMinority,
+		includes: []string{withoutFault, "cut-off", "minority-dead"}, faults: only(fault.HoldUp), recordsRequests: true,
+	},
+	{
+		name: "rolling-restart", breaks: "some server keeps its connections and scripts", restarts: true, recordsRequests: true, aof: testbed.AOFAlways,
+		includes: []string{withoutFault, "cut-off", "restart-aof", "lost-reply", "minority-dead"}, lacks: lacksSelfHostedMasters, script: (*scenarioPlay).restartInTurn,
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{}, fault.Fault{Kind: fault.KillAlways, Nodes: c.all()}
+		},
+	},
+	partOfSweep("stall-acquire", "no acquire stalls halfway", pausesIn(sweep.Acquire, sweep.BeforeRequest), upToLateRelease, "crash-acquire"),
 	partOfSweep("crash-acquire", "no client dies in its acquire", crashesIn(sweep.Acquire), nil, withCrash),
 	partOfSweep("stall-release", "no release stalls halfway", pausesIn(sweep.Release, sweep.BeforeRequest), upToLateRelease),
 	partOfSweep("crash-release", "no client dies in its release", crashesIn(sweep.Release), nil, withCrash),
@@ -180,6 +198,10 @@ func lacksProxies(c Config) string {
 
 func lacksMinority(c Config) string {
 	return unless(c.size() >= 3 && !c.has(testbed.Sentinel, testbed.Cluster, testbed.Endpoint), "three or more plain servers")
+}
+
+func lacksSelfHostedMinority(c Config) string {
+	return cmp.Or(lacksMinority(c), lacksSelfHostedMasters(c))
 }
 
 // all returns the indexes of all members.

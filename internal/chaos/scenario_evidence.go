@@ -45,6 +45,8 @@ type attempt struct {
 	ended  time.Duration  // when the fault ended; 0 while it is on
 
 	paused, resumed time.Duration // when the holder stood still for a fault within its lease; else 0
+
+	isRenewing bool // another play has shown that the program works for longer than a TTL
 }
 
 // update takes in the holds of the log.
@@ -144,16 +146,11 @@ func (a *attempt) isComplete(now time.Duration) bool {
 	return a.hasLongHold() || now > rival.First+a.ttl
 }
 
-// isEndless reports whether the holder holds the lock much longer than the usual two TTLs.
-func (a *attempt) isEndless() bool { return a.target.Last-a.target.First > a.ttl*5/2 }
+// isEndless reports whether the target is an endless hold.
+func (a *attempt) isEndless() bool { return a.isEndlessHold(a.target) }
 
-// keepsTheLock reports whether the holder leaves its rival no turn.
-func (a *attempt) keepsTheLock() bool {
-	if a.hasRival() {
-		return false
-	}
-	return a.hasNext() || a.isEndless()
-}
+// isEndlessHold reports whether a hold lasts much longer than the usual two TTLs.
+func (a *attempt) isEndlessHold(h worklog.Hold) bool { return h.Last-h.First > a.ttl*5/2 }
 
 // ignoresSignal reports whether the holder has worked on for a TTL while it should have been paused or dead.
 func (a *attempt) ignoresSignal() bool {

@@ -31,7 +31,7 @@ func (r *run) playOnce(ctx context.Context) (Result, error) {
 
 	// The copies are killed first, since a paused one must not go on when its fault ends.
 	r.clients.killAll()
-	s.endAll()
+	endAll(s.ends)
 	out := r.judgeLines(judge.Window{}, s.violations)
 
 	// If the run was aborted, the script may have seen only a cancelled context. The cause says more.
@@ -62,15 +62,16 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 		return sc.script(s, ctx, during)
 	}
 
-	if before.Kind != "" {
-		s.noteFault()
-		s.endSetupFault = s.inject(ctx, before)
-	}
-
 	if sc.recordsRequests {
 		for client := range s.r.c.Clients {
 			s.requests = append(s.requests, s.recordClient(client))
 		}
+		s.lasting = len(s.ends)
+	}
+
+	if before.Kind != "" {
+		s.noteFault()
+		s.endSetupFault = s.inject(ctx, before)
 	}
 
 	if err := s.r.clients.startAll(ctx); err != nil {
@@ -81,15 +82,18 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 	}
 
 	err := sc.script(s, ctx, during)
-	if during.Kind != fault.EvictVolatile || s.ended == 0 || errors.Is(err, errViolated) {
-		return err
-	}
 
 	// An eviction has tested the lock only if it took the lock's key.
-	if why := s.r.testbed.WhyNotEvicted(s.target.Lock); why != "" {
-		return nothingShown("%s", why)
+	if during.Kind == fault.EvictVolatile && s.ended != 0 && !errors.Is(err, errViolated) {
+		if why := s.r.testbed.WhyNotEvicted(s.target.Lock); why != "" {
+			return nothingShown("%s", why)
+		}
 	}
-	return err
+
+	if err != nil {
+		return err
+	}
+	return s.playEnding(ctx)
 }
 
 func isNothingShown(err error) bool {
@@ -105,6 +109,7 @@ func (s *scenarioPlay) completeResult(out *Result, ending error) {
 	}
 	out.isOnMinority = s.isOnMinority
 	out.isBlocked = s.isBlocked
+	out.isKeptByACopy = s.isKeptByACopy
 
 	inconclusive, isInconclusive := errtype.As[*nothingShownError](ending)
 	failed := slices.IndexFunc(out.Faults, func(f FaultRecord) bool { return f.Error != "" })
@@ -136,7 +141,7 @@ const raceWindow = 100 * time.Millisecond
 func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
 	out.Reason = s.note
 	out.cause = s.causeOf(v.At)
-	if v.Rule == judge.RuleNeverFree { // a lost key cannot explain a key that never expires
+	if isOfProgress(v.Rule) { // a lost key cannot explain a lock that stays closed
 		out.cause = Bug
 	}
 

@@ -123,10 +123,10 @@ func TestAttempt_IsCompleteOnceHolderAndRivalCouldBothWrite(t *testing.T) {
 }
 
 func TestAttempt_DetectsAClientThatKeepsTheLock(t *testing.T) {
-	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 20), holdOf("a.2", 20, 21)).keepsTheLock())
-	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 26)).keepsTheLock())
-	require.False(t, attemptOf("", 0.1, holdOf("a.1", 0, 20)).keepsTheLock())
-	require.False(t, attemptOf("", 0.1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 21), holdOf("a.2", 22, 23)).keepsTheLock())
+	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 20), holdOf("a.2", 20, 21)).keepsTheLock("a", 0))
+	require.True(t, attemptOf("", 0.1, holdOf("a.1", 0, 26)).keepsTheLock("a", 0))
+	require.False(t, attemptOf("", 0.1, holdOf("a.1", 0, 20)).keepsTheLock("a", 0))
+	require.False(t, attemptOf("", 0.1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 21), holdOf("a.2", 22, 23)).keepsTheLock("a", inSeconds(21)))
 }
 
 func TestAHolderThatSignalsDoNotReachIsSeen(t *testing.T) {

@@ -12,23 +12,23 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
-// This file has the scripts of the scenarios, apart from those of the sweep (sweep_interrupt.go, sweep_failure.go).
+// This file has the scripts of the scenarios, apart from those of scenario_outage.go and of the sweep.
 
-// script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
+// script plays a scenario from its first hold up to the ending, for which it sets [scenarioPlay.hit]. It returns nil only if
+// the attempt is evidence for a pass.
 type script func(s *scenarioPlay, ctx context.Context, f fault.Fault) error
 
 // workLong watches a whole hold while a rival waits. If none was heard, it watches the next hold too, whose rival is known.
 func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 	isHeard, err := s.awaitWaiter(ctx)
 	if err == nil {
-		err = s.watchRelease(ctx)
+		err = s.watchRelease(ctx, 0)
 	}
 	if err == nil {
 		err = s.watchHandover(ctx)
 	}
 
 	if err == nil && !isHeard {
-		s.r.clients.resume(s.holder()) // watchHandover may have paused the holder's replacement
 		s.targetRival()
 		err = s.watchHandover(ctx)
 	}
@@ -36,6 +36,7 @@ func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 	if err == nil && s.longest() < s.ttl {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
 	}
+	s.hit = s.r.clients.current(s.holder())
 	return err
 }
 
@@ -95,7 +96,7 @@ func (s *scenarioPlay) killRenewedHolder(ctx context.Context, f fault.Fault) err
 	s.readLog()
 	s.targetLastHold()
 	s.injectAtHolder(ctx, f)()
-	return s.awaitRival(ctx, func() {})
+	return s.awaitRival(ctx)
 }
 
 // delayReplies lets the holder have its replies only when a rival has the lock.
@@ -113,7 +114,7 @@ func (s *scenarioPlay) delayReplies(ctx context.Context, f fault.Fault) error {
 	s.addGates(s.holder(), func(int) faultproxy.Gate {
 		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) { faultproxy.HoldRequest(ctx, lifted) }}
 	})
-	if err := s.awaitRival(ctx, func() {}); err != nil {
+	if err := s.awaitRival(ctx); err != nil {
 		return err
 	}
 
@@ -128,6 +129,7 @@ func (s *scenarioPlay) harmServers(ctx context.Context, f fault.Fault) error {
 		return err
 	}
 
+	s.hit = s.r.clients.current(s.holder())
 	isElsewhere := false
 	err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
 		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockkeys.Key) bool { return slices.Contains(f.Nodes, k.Member) })
@@ -151,6 +153,7 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 
 	// These scenarios have two clients, so the waiter is the one that does not hold the lock.
 	f.Client = 1 - s.holder()
+	s.hit = s.r.clients.current(f.Client)
 	var end func()
 	var ofLock lockkeys.Keys
 	if err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
@@ -169,9 +172,12 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 		return err
 	}
 
-	// The client's retries hide a single loss, so the next waiter loses all replies. That comes last, and only a violation
-	// counts, since a correct program may exit after so many errors, or leave a queue full of its tickets.
-	f.Client = s.holder()
+	if err := s.playEnding(ctx); err != nil {
+		return err
+	}
+
+	// The client's retries hide a single loss, so the copy now loses all replies while it waits again. That comes last, and
+	// only a violation counts, since a correct program may exit after so many errors, or leave a queue full of its tickets.
 	s.inject(ctx, f)
 	s.addGates(f.Client, func(int) faultproxy.Gate { return loseReplies(ofLock, math.MaxInt64) })
 	return s.watchFor(ctx, s.ttl/2)
@@ -197,7 +203,7 @@ func (s *scenarioPlay) releaseLate(ctx context.Context, f fault.Fault) error {
 	}
 
 	resume := s.injectAtHolder(ctx, f)
-	if err := s.awaitRival(ctx, func() {}); err != nil {
+	if err := s.awaitRival(ctx); err != nil {
 		return err
 	}
 
@@ -207,13 +213,9 @@ func (s *scenarioPlay) releaseLate(ctx context.Context, f fault.Fault) error {
 
 // wakeWithinLease resumes a copy whose lease is over, within the lease of the target hold.
 func (s *scenarioPlay) wakeWithinLease(ctx context.Context, wake func()) error {
-	err := s.injectWithinLease(ctx, func(lockkeys.Keys) {
+	return s.injectWithinLease(ctx, func(lockkeys.Keys) {
 		wake()
 		// The copy gets time to release before the listener starts, which would take that request for a waiter's.
 		_ = runclock.Sleep(ctx, s.r.c.validity()/10)
 	})
-	if err != nil {
-		return err
-	}
-	return s.watchFor(ctx, s.ttl/3)
 }

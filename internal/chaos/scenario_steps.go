@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +32,10 @@ type scenarioPlay struct {
 
 	endSetupFault func()     // ends the fault under which the lock is acquired
 	ends          []func()   // undo all that was begun; each may be called again
+	lasting       int        // how many of the first ends belong to no fault, and stay on in the ending
 	mayExit       []*process // the copies that a fault has affected, and that may give up
+	hit           *process   // the copy with which the ending is played; nil if the play has none, or has had it
+	outage        *outage    // nil unless a minority of the servers is away
 
 	firstFaultAt time.Duration     // when the first of the scenario's own faults began; 0 before that
 	acquired     acquiredTTLs      // nil unless the script has seen an undisturbed acquire
@@ -41,6 +43,7 @@ type scenarioPlay struct {
 
 	isOnMinority   bool // the swept client was stopped on fewer servers than a majority
 	isBlocked      bool // the swept client has left a key without the TTL that it normally has
+	isKeptByACopy  bool // the lock came free when the old copies were ended
 	hasAddedWaiter bool
 
 	violations []judge.Violation // the violations that the order of the lines does not show
@@ -53,19 +56,11 @@ func (s *scenarioPlay) now() time.Duration { return s.r.clock.Now() }
 func (s *scenarioPlay) patience() time.Duration { return s.ttl + s.r.c.quarantine() + startUp }
 
 // holder returns the index of the client whose hold the fault is aimed at.
-func (s *scenarioPlay) holder() int {
-	name, _, _ := strings.Cut(s.target.Client, "#")
-	for i := range s.r.c.Clients {
-		if clientName(i) == name {
-			return i
-		}
-	}
-	return 0 // the work log accepts no other names
-}
+func (s *scenarioPlay) holder() int { return indexOfClient(s.target.Client) }
 
 // setTarget makes h the hold that the next fault meets, and forgets the times of the last fault.
 func (s *scenarioPlay) setTarget(h worklog.Hold) {
-	s.attempt = attempt{ttl: s.ttl, target: h, holds: s.holds}
+	s.attempt = attempt{ttl: s.ttl, target: h, holds: s.holds, isRenewing: s.isRenewing}
 }
 
 // readLog takes in all that the clients have written so far.
@@ -107,8 +102,8 @@ func (s *scenarioPlay) deferEnd(end func()) func() {
 }
 
 // endAll ends what a script has left on, the latest first.
-func (s *scenarioPlay) endAll() {
-	for _, end := range slices.Backward(s.ends) {
+func endAll(ends []func()) {
+	for _, end := range slices.Backward(ends) {
 		end()
 	}
 }
@@ -144,6 +139,7 @@ func (s *scenarioPlay) injectAtHolder(ctx context.Context, f fault.Fault) (end f
 	s.began = s.now()
 
 	undo := s.inject(ctx, f)
+	s.hit = s.r.clients.current(f.Client) // after a kill, its replacement
 	return func() {
 		undo()
 		s.ended = s.now()
@@ -164,12 +160,16 @@ func (s *scenarioPlay) rivals() (clients []int) {
 
 // pauseUnrecorded pauses copies to put events into order. No story tells of that pause, so it must not cost a lease.
 func (s *scenarioPlay) pauseUnrecorded(clients ...int) (resume func()) {
+	var paused []*process
 	for _, i := range clients {
-		_ = s.r.clients.pause(i)
+		p := s.r.clients.current(i)
+		_ = p.pause()
+		paused = append(paused, p)
 	}
+
 	return s.deferEnd(func() {
-		for _, i := range clients {
-			s.r.clients.resume(i)
+		for _, p := range paused {
+			p.resume()
 		}
 	})
 }
@@ -190,36 +190,6 @@ func (s *scenarioPlay) awaitHolder(ctx context.Context) error {
 		return err
 	}
 	return nothingShown(sparseLog)
-}
-
-// awaitRival returns when another client has acquired the lock. unblock is called once if the holder leaves it no turn.
-func (s *scenarioPlay) awaitRival(ctx context.Context, unblock func()) error {
-	since := s.now()
-	isUnblocked := false
-	err := s.await(ctx, func() bool {
-		if !isUnblocked {
-			// The patience counts from the holder's last line, since no rival can acquire the lock before.
-			since = max(since, s.target.Last)
-			if s.keepsTheLock() {
-				unblock()
-				since = s.now()
-				isUnblocked = true
-			}
-		}
-		return s.hasRival() || s.now() > since+s.patience()
-	})
-	if err != nil || s.hasRival() {
-		return err
-	}
-
-	return s.explainStandstill(ctx, died)
-}
-
-// explainStandstill ends a play in which no rival has acquired the lock in time: as a bug, or without a result.
-func (s *scenarioPlay) explainStandstill(ctx context.Context, end holdEnd) error {
-	inconclusive := nothingShown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
-		"or the program may not reconnect%s", s.patience().Seconds(), s.r.clients.unattributedError("").lastLine())
-	return cmp.Or(s.demandProgress(ctx, end, s.r.keys.Scan(ctx, s.target.Lock)), inconclusive)
 }
 
 // targetRival makes the rival's hold the one that the next fault meets.
@@ -294,7 +264,7 @@ func (s *scenarioPlay) awaitNextHold(ctx context.Context) error {
 // replaceHolder kills the holder, and aims at the next hold.
 func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
 	s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
-	if err := s.awaitRival(ctx, func() {}); err != nil {
+	if err := s.awaitRival(ctx); err != nil {
 		return err
 	}
 	s.targetRival()
@@ -346,14 +316,7 @@ func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockkeys.Keys,
 // watchHandover watches from the end of the fault until a rival has held the lock for a while.
 func (s *scenarioPlay) watchHandover(ctx context.Context) error {
 	s.ended = max(s.ended, s.now())
-	if err := s.awaitRival(ctx, func() {
-		// A holder that keeps the lock is killed. Its replacement stands still, since a hold of that copy would not
-		// show that the rival competes.
-		s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
-		if len(s.rivals()) > 0 {
-			s.pauseUnrecorded(s.holder())
-		}
-	}); err != nil {
+	if err := s.awaitRival(ctx); err != nil {
 		return err
 	}
 

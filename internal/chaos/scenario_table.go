@@ -71,6 +71,9 @@ func (t table) deciding() Result {
 const (
 	// maxAttempts is how often a scenario is played whose fault has failed, or has missed the hold.
 	maxAttempts = 3
+	// mostPlays is how many plays may run at once on plain servers. A play takes up to seven TTLs and mostly waits, so a
+	// test ends soon only if few plays have to wait for others.
+	mostPlays = 64
 	// startingFor is how long the clients of a scenario may keep others from starting, if none holds the lock yet.
 	startingFor = 3 * time.Second
 )
@@ -100,8 +103,12 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		progress.end(*due[i])
 	}
 
+	pulse, stopPulse := startPulse()
+	defer stopPulse()
+	c.pulse = pulse
+
 	// The sweep comes first, since it takes longest. Each of its plays waits at the limiter by itself.
-	limiter := newPlayLimiter(c.scenariosAtOnce())
+	limiter := newPlayLimiter(c.scenariosAtOnce(), pulse)
 	sweeper := &sweeper{c: c, limiter: limiter}
 	for i, row := range due {
 		if row.scenario.part != nil {
@@ -115,7 +122,7 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		}
 
 		leave := limiter.awaitRoom()
-		if progress.hasNeverLocked(c.scenariosAtOnce()) {
+		if progress.hasNeverLocked(min(c.scenariosAtOnce(), fewPlays)) {
 			// Each further scenario would only wait for a first hold until its time is up.
 			leave()
 			row.Counts = false
@@ -195,7 +202,7 @@ func (c Config) scenariosAtOnce() int {
 	case c.replicated():
 		return max(1, 12/c.Nodes) // a vote is up to six processes
 	}
-	return len(scenarios)
+	return mostPlays
 }
 
 // play plays the row's scenario, and fills in the row. An error ends the test.

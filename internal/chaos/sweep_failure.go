@@ -15,7 +15,6 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
-	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
 // This file plays a place of the sweep at which the request fails. The swept client works on beside its rivals, so its
@@ -63,7 +62,7 @@ func failuresAt(place sweep.Place) (failures []failure) {
 var errNoRival = missedByChance("no other client asked for the lock within half a TTL of the failure; " +
 	"give a --ttl and --max-ttl of four times what the program takes to start")
 
-// failRequest lets the request of a place fail for one and a half TTLs, and then waits until somebody works again.
+// failRequest lets the request of a place fail for one and a half TTLs.
 func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.Fault) error {
 	s.note = fmt.Sprintf("%s, %s on one server", i.place, ways[i.failure.way].says)
 	if i.failure.isOnAll {
@@ -84,6 +83,7 @@ func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.
 
 	// A client retries for less than a lease. Half a TTL more shows what it does once its key has expired.
 	struck := s.now()
+	s.hit = s.r.clients.current(sweptClient)
 	waiters := s.listenToRivals(ctx, i.solo)
 	defer waiters.Close()
 	if err := s.awaitAsking(ctx, waiters, i.solo.keys, func() bool { return s.now() > struck+s.ttl*3/2 }); err != nil {
@@ -91,9 +91,6 @@ func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.
 	}
 	failing.end()
 
-	if err := s.awaitWork(ctx); err != nil {
-		return err
-	}
 	if !s.hasCompetedBy(struck+s.ttl/2, waiters) {
 		return errNoRival
 	}
@@ -223,26 +220,4 @@ func (s *scenarioPlay) hasCompetedBy(due time.Duration, waiters *lockkeys.Listen
 	rival, hasHeld := s.rival()
 	hasHeldInTime := hasHeld && rival.First <= due
 	return hasAsked || hasHeldInTime
-}
-
-// awaitWork watches until some copy works after the failure has ended, and for a while longer, since a retry that gets
-// through at last may do harm too.
-func (s *scenarioPlay) awaitWork(ctx context.Context) error {
-	since := s.now()
-	isAtWork := func() bool {
-		return slices.ContainsFunc(s.holds, func(h worklog.Hold) bool { return h.Proven > since })
-	}
-	if err := s.await(ctx, func() bool { return isAtWork() || s.now() > since+s.patience() }); err != nil {
-		return err
-	}
-	if isAtWork() {
-		return s.watchFor(ctx, s.ttl/5)
-	}
-
-	// The swept client stays alive, since a watchdog that it has left on may be what keeps the key.
-	if !s.hasRival() {
-		return s.explainStandstill(ctx, requestFailed)
-	}
-	s.targetLastHold()
-	return s.explainStandstill(ctx, died)
 }

@@ -46,12 +46,16 @@ func (i interruption) meetsALease() bool { return i.fate == wakesWithin || i.fai
 func (i interruption) script() script {
 	return func(s *scenarioPlay, ctx context.Context, f fault.Fault) error {
 		s.acquired = i.solo.acquired
+		s.isRenewing = i.solo.length > 1
 		play := s.interrupt
 		if i.fate == fails {
 			play = s.failRequest
 		}
 
 		err := play(ctx, i, f)
+		if err == nil {
+			err = s.playEnding(ctx)
+		}
 		if errors.Is(err, errNotSent) {
 			// The lock may write its token into the text of a Lua script, so the next attempt matches any such script.
 			i.place = i.place.WithAnyScript()
@@ -107,7 +111,7 @@ func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string
 		return func() {}, s.awaitHolder(ctx)
 	}
 
-	trap := sweep.NewTrap(place, func() { _ = s.r.clients.pause(sweptClient) })
+	trap := sweep.NewTrap(place, func() { _ = s.r.clients.current(sweptClient).pause() })
 	lift = s.deferEnd(trap.Lift)
 	if err := s.startSweptClient(ctx, place, append(more, trap.Gate)...); err != nil {
 		return nil, err
@@ -240,7 +244,13 @@ func (s *scenarioPlay) wakeAfterLease(ctx context.Context, wake func()) error {
 	}
 
 	wake()
-	return s.watchFor(ctx, s.ttl/2)
+	if err := s.watchFor(ctx, s.ttl/2); err != nil {
+		return err
+	}
+
+	// The rival is replaced for the ending. If it woke too, the play would show the bugs of any pause.
+	s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
+	return nil
 }
 
 // killSweptClient kills the client where it stands, and waits for the lock to come free.
@@ -258,8 +268,5 @@ func (s *scenarioPlay) killSweptClient(ctx context.Context, lift func()) error {
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
-	if err := s.awaitRival(ctx, func() {}); err != nil {
-		return err
-	}
-	return s.watchFor(ctx, s.ttl/3)
+	return s.awaitRival(ctx)
 }

@@ -77,15 +77,15 @@ func (p *part) playsAt(place sweep.Place, solo *soloRun) (plays []interruption) 
 	return plays
 }
 
-// holdIn returns $CHAOS_HOLD for the plays of an operation, in TTLs.
-func holdIn(operation sweep.Operation) int {
-	switch operation {
-	case sweep.Renewal:
+// holdOf returns a client's $CHAOS_HOLD in TTLs.
+func (p *part) holdOf(client int) int {
+	switch {
+	case client != sweptClient:
+		return 1 // a fault needs one lease of a rival, and the ending has to wait for the rest of its hold
+	case slices.Contains(p.moments, sweep.InWork):
 		return 6 // so that the swept client has work left when it wakes
-	case sweep.Release:
-		return 1 // as in the solo run, so that the same requests lead to the release
 	default:
-		return usualHold
+		return usualHold // as in the solo run, so that the same requests lead to the release
 	}
 }
 
@@ -160,7 +160,6 @@ func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
 func (w *sweeper) findPlaces(ctx context.Context, sc *scenario) {
 	solo := *sc
 	solo.startsClients = true
-	solo.hold = holdIn(sweep.Release)
 
 	var takeover sweep.Plan
 	afterCrash := solo
@@ -236,7 +235,7 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 		for j, interruption := range interruptions {
 			sc := *row.scenario
 			sc.startsClients = true
-			sc.hold = holdIn(part.operation)
+			sc.holdOf = part.holdOf
 			sc.hasThird = interruption.meetsALease() // the third finds out whether the swept client has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
 			sc.script = interruption.script()

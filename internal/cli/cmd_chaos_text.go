@@ -71,6 +71,7 @@ func bar(s chaos.Snapshot) string {
 // violationWords name the rules that a scenario can find broken.
 var violationWords = map[string]string{
 	judge.RuleOverlap: "two holders", judge.RuleFence: "tokens out of order", judge.RuleTwice: "granted twice", judge.RuleNeverFree: "never free",
+	judge.RuleStuck: "stuck", judge.RuleNeedsAll: "needs every server",
 }
 
 // scenarioWords returns the verdict of a scenario, its time without a holder, and a note.

@@ -25,6 +25,8 @@ const (
 	// A scenario finds these, since they take more than a history.
 	RuleTwice     = "granted twice"
 	RuleNeverFree = "never free"
+	RuleStuck     = "stuck"
+	RuleNeedsAll  = "needs every server"
 )
 
 // Violation is one thing that must not have happened.

@@ -24,6 +24,13 @@ type Request struct {
 	Answer   Answer        // to its only command
 }
 
+// Mentions reports whether an argument of the request contains one of the texts.
+func (r Request) Mentions(texts []string) bool {
+	return slices.ContainsFunc(r.Commands, func(c wire.Command) bool {
+		return slices.ContainsFunc(texts, func(text string) bool { return mentions(c, text) })
+	})
+}
+
 // Answer is the gist of a reply.
 type Answer int
 

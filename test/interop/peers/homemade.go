@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -45,6 +46,16 @@ var traits = []string{
 	"get-del",     // it is GET and then DEL
 	"wrong-token", // it compares with another token
 	"renews-on",   // if it fails, the key is renewed for ever
+	// Bugs that outlast a fault.
+	"needs-all",      // one server's error is a failure
+	"needs-last",     // the last server's error is a failure
+	"renews-on-all",  // one server's error fails a renewal
+	"frees-once",     // the script of the release is sent only once
+	"needs-replies",  // one server's timeout is a failure
+	"loads-once",     // the script of the renewal is sent only once
+	"stays-locked",   // after a failed release, the process waits for ever for a mutex of its own
+	"stops-renewing", // after a failed renewal, later holds are not renewed
+	"awaits-release", // a waiter blocks until a release, even if the key expires
 	// Habits, which are no bugs.
 	"asks",       // it reads the key before each step
 	"rests",      // it waits a fifth of the TTL after a hold
@@ -83,9 +94,14 @@ type homemade struct {
 	*job
 	servers []*redis.Client
 	process string
+
+	loadedOn         sync.Map // the servers that were sent the script of loads-once or frees-once
+	hasFailedRenewal bool     // only with stops-renewing
 }
 
 func (h *homemade) has(trait string) bool { return slices.Contains(h.traits, trait) }
+
+func (h *homemade) blocks() bool { return h.has("blocks") || h.has("awaits-release") }
 
 func withHomemade(j *job) (turn, error) {
 	h := &homemade{job: j, process: rand.Text()}
@@ -146,7 +162,7 @@ func (h *homemade) holdOnce() (held bool, err error) {
 		defer h.giveBack(token)
 	}
 	if !h.wins(last) {
-		if h.has("blocks") {
+		if h.blocks() {
 			h.awaitRelease()
 		}
 		return false, nil
@@ -154,28 +170,43 @@ func (h *homemade) holdOnce() (held bool, err error) {
 	if h.has("prepares") {
 		time.Sleep(h.ttl / 5)
 	}
-	return true, h.work(func() error {
-		for time.Since(last.at) > h.ttl/3 && !h.has("no-renew") {
-			last = h.ask(h.renew, token)
-			if last.failed > 0 && h.has("cleans-up") {
-				h.giveBack(token)
-			}
-			isIgnored := h.has("ignore-renew") || h.has("ignore-error") && last.failed > 0
-			if !h.wins(last) && !isIgnored {
-				return errLost
-			}
+	return true, h.work(func() error { return h.check(token, &last) })
+}
+
+// check comes before each step of the work, and renews the lock if that is due. last are the votes of the lease.
+func (h *homemade) check(token string, last *votes) error {
+	for time.Since(last.at) > h.ttl/3 && !h.has("no-renew") && !h.hasFailedRenewal {
+		*last = h.ask(h.renew, token)
+		if last.failed > 0 && h.has("cleans-up") {
+			h.giveBack(token)
 		}
-		if h.has("asks") && !h.wins(h.ask(h.owns, token)) {
+		if last.failed > 0 && h.has("renews-on-all") {
 			return errLost
 		}
-		return nil
-	})
+
+		isIgnored := h.has("ignore-renew") || h.has("ignore-error") && last.failed > 0
+		if !h.wins(*last) && !isIgnored {
+			if h.has("stops-renewing") {
+				h.hasFailedRenewal = last.failed > 0
+			}
+			return errLost
+		}
+	}
+
+	if h.has("asks") && !h.wins(h.ask(h.owns, token)) {
+		return errLost
+	}
+	return nil
 }
 
 // giveBack releases on all servers.
 func (h *homemade) giveBack(token string) {
-	if released := h.ask(h.release, token); released.failed > 0 && h.has("renews-on") {
+	released := h.ask(h.release, token)
+	switch {
+	case released.failed > 0 && h.has("renews-on"):
 		go h.renewForEver(token)
+	case released.failed > 0 && h.has("stays-locked"):
+		time.Sleep(time.Hour)
 	}
 }
 
@@ -191,16 +222,23 @@ func (h *homemade) awaitRelease() {
 	released := server.Subscribe(ctx, h.prefix+"released")
 	defer released.Close()
 
+	left := server.PTTL(ctx, h.key()).Val()
+	if left > 0 && h.has("awaits-release") {
+		left = time.Hour
+	}
+
 	select {
 	case <-released.Channel():
-	case <-time.After(server.PTTL(ctx, h.key()).Val()):
+	case <-time.After(left):
 	}
 }
 
 // votes are the servers' answers to one request.
 type votes struct {
-	yes, failed int
-	at          time.Time // from which the validity counts
+	yes, failed   int
+	hasTimedOut   bool
+	hasLastFailed bool
+	at            time.Time // from which the validity counts
 }
 
 // ask sends a request to all servers.
@@ -218,6 +256,8 @@ func (h *homemade) ask(request func(context.Context, *redis.Client, string) (boo
 	for i := range yes {
 		if errs[i] != nil {
 			v.failed++
+			v.hasLastFailed = i == len(h.servers)-1
+			v.hasTimedOut = v.hasTimedOut || errors.Is(errs[i], os.ErrDeadlineExceeded)
 		} else if yes[i] {
 			v.yes++
 		}
@@ -230,6 +270,8 @@ func (h *homemade) ask(request func(context.Context, *redis.Client, string) (boo
 
 func (h *homemade) wins(v votes) bool {
 	switch n := len(h.servers); {
+	case h.has("needs-all") && v.failed > 0, h.has("needs-replies") && v.hasTimedOut, h.has("needs-last") && v.hasLastFailed:
+		return false
 	case h.has("half"):
 		return v.yes >= max(1, n/2)
 	case h.has("reachable"):
@@ -283,6 +325,9 @@ func (h *homemade) renew(ctx context.Context, server *redis.Client, token string
 			return server.Eval(ctx, script, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
 		}
 	}
+	if h.has("loads-once") {
+		return h.runLoadedOnce(ctx, server, renewScript, token)
+	}
 	if h.has("get-expire") || h.has("get-set") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
 			return false, err
@@ -297,11 +342,14 @@ func (h *homemade) renew(ctx context.Context, server *redis.Client, token string
 }
 
 func (h *homemade) release(ctx context.Context, server *redis.Client, token string) (bool, error) {
-	if h.has("blocks") {
+	if h.blocks() {
 		defer server.Publish(ctx, h.prefix+"released", "")
 	}
 	if h.has("cools-down") {
 		return server.Eval(ctx, coolDownScript, []string{h.key()}, token, (h.ttl / 3).Milliseconds()).Bool()
+	}
+	if h.has("frees-once") {
+		return h.runLoadedOnce(ctx, server, releaseScript, token)
 	}
 	if h.has("silent") {
 		return server.Eval(ctx, silentScript, []string{h.key()}, token).Bool()
@@ -317,6 +365,15 @@ func (h *homemade) release(ctx context.Context, server *redis.Client, token stri
 		return server.Eval(ctx, releaseScript, []string{h.key()}, token).Bool()
 	}
 	return true, server.Del(ctx, h.key()).Err()
+}
+
+// runLoadedOnce runs a script by its hash, and sends its text only the first time.
+func (h *homemade) runLoadedOnce(ctx context.Context, server *redis.Client, text, token string) (bool, error) {
+	script := redis.NewScript(text)
+	if _, isLoaded := h.loadedOn.LoadOrStore(server, true); !isLoaded {
+		script.Load(ctx, server)
+	}
+	return script.EvalSha(ctx, server, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
 }
 
 // checkTraits refuses an argument that would silently leave the lock correct.

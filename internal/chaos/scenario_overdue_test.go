@@ -35,8 +35,13 @@ func (st standstill) withStoredTime() standstill {
 	return st
 }
 
-func (st standstill) endedBy(end holdEnd) standstill {
-	st.end = end
+func (st standstill) withRefusedRelease() standstill {
+	st.isReleaseRefused = true
+	return st
+}
+
+func (st standstill) afterRestart() standstill {
+	st.mayQuarantine = true
 	return st
 }
 
@@ -53,9 +58,11 @@ func TestProgress_OnlyAKeyThatCannotExpireInTimeIsOverdue(t *testing.T) {
 		"it has lost its TTL":                 {unchanged(usual, bare, cached).withStoredTime(), []string{"job"}},
 		"the waiters renew it":                {unchanged(nil, cached).withRenewed("job"), []string{"job"}},
 		"a renewal gave it an hour":           {unchanged(usual, late, counter), []string{"job"}},
-		"a refused release":                   {unchanged(usual, soon).endedBy(releaseRefused), []string{"job"}},
-		"a renewal after a failed release":    {unchanged(usual).withRenewed("job").endedBy(requestFailed), []string{"job"}},
-		"an expiry after a failed release":    {unchanged(usual, soon).endedBy(requestFailed), nil},
+		"a refused release":                   {unchanged(usual, soon).withRefusedRelease(), []string{"job"}},
+		"a renewal after a failed release":    {unchanged(usual).withRenewed("job"), []string{"job"}},
+		"an expiry after a failed release":    {unchanged(usual, soon), nil},
+		"a counter beside a quarantine":       {unchanged(nil, counter).afterRestart(), nil},
+		"a renewal after a restart":           {unchanged(nil, counter).withRenewed("job").afterRestart(), []string{"job"}},
 		"a fixed long TTL":                    {unchanged(acquiredTTLs{"job": time.Hour}, late), nil},
 		"a long TTL of an unseen acquire":     {unchanged(nil, late), nil},
 		"a few TTLs":                          {unchanged(acquiredTTLs{"job": time.Minute}, keyUntil("job", fewTTLs*time.Minute)), nil},
@@ -92,10 +99,13 @@ func TestProgress_TheAcquiresTTLCountsFromTheFirstLine(t *testing.T) {
 	require.Equal(t, acquiredTTLs{"job": 10 * time.Second}, ttls)
 }
 
-func TestProgress_IsNotDemandedWhereAQuarantineMayBeOn(t *testing.T) {
-	for _, sc := range []*scenario{{restarts: true}, {losesKeys: true}} {
-		s := &scenarioPlay{r: &run{c: Config{scenario: sc}}} // without servers and clients, which the rule would need
+func TestProgress_OldCopiesAreEndedOnlyIfTheKeysExplainNothing(t *testing.T) {
+	usual := acquiredTTLs{"job": progressTTL}
 
-		require.NoError(t, s.demandProgress(t.Context(), died, lockkeys.Keys{keyUntil("counter", 0)}))
-	}
+	require.True(t, unchanged(nil).mayBeKeptByACopy(), "no key lasts")
+	require.True(t, unchanged(usual).withRenewed("job").mayBeKeptByACopy(), "somebody renews it")
+	require.False(t, unchanged(nil).afterRestart().mayBeKeptByACopy(), "a quarantine may end")
+	require.False(t, unchanged(nil, keyUntil("job", time.Hour)).mayBeKeptByACopy(), "a long lease may end")
+	require.False(t, unchanged(nil, keyUntil("job", 0)).withStoredTime().mayBeKeptByACopy(), "the time in its value may come")
+	require.False(t, unchanged(usual, keyUntil("job", 0)).mayBeKeptByACopy(), "it stays by itself")
 }
