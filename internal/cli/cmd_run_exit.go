@@ -43,12 +43,7 @@ func (d *exitWaits) listen() {
 		return
 	}
 
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
-	// Under nohup SIGHUP is ignored, and Notify would undo that.
-	if !signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(signals, syscall.SIGHUP)
-	}
+	signals := catchEndingSignals()
 
 	// A signal stays in the channel's buffer until releaseTime has passed.
 	stopped := make(chan struct{})
@@ -65,6 +60,25 @@ func (d *exitWaits) listen() {
 		signal.Stop(signals)
 		close(stopped)
 	}
+}
+
+// catchEndingSignals returns a channel for the signals that would end this process.
+func catchEndingSignals() chan os.Signal {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	// Under nohup SIGHUP is ignored, and Notify would undo that.
+	if !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(signals, syscall.SIGHUP)
+	}
+	return signals
+}
+
+// protectExitCode drops signals while the process exits, since one would take the place of the command's exit code. That ends
+// after a while, in case the last output blocks.
+func protectExitCode() {
+	const timeToExit = 5 * time.Second
+	signals := catchEndingSignals()
+	time.AfterFunc(timeToExit, func() { signal.Stop(signals) })
 }
 
 // stopListening undoes listen. It has to be called before a further command starts, whose lease a signal must not end.
@@ -93,6 +107,7 @@ func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 	return func() bool {
 		c.exitWaits.listen()
 		defer c.exitWaits.stopListening()
+		defer protectExitCode()
 		defer a.shutdowns.Wait()
 
 		return shutDown()
