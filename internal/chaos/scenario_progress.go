@@ -140,9 +140,9 @@ func (s *scenarioPlay) endOldCopies(ctx context.Context, st standstill, fresh *p
 		s.r.clients.kill(p)
 	}
 
-	hold, follows := s.awaitAnyHold(ctx, fresh.client, changed, s.ttl*11/10)
-	if !follows {
-		return nil
+	hold, follows, err := s.awaitAnyHold(ctx, fresh.client, changed, s.ttl*11/10)
+	if err != nil || !follows {
+		return err
 	}
 	s.isKeptByACopy = true
 	return s.reportNeverFree(changed, "ended "+namesOf(old)+", one of which kept it closed without working", hold)
@@ -162,8 +162,11 @@ func (s *scenarioPlay) deleteOverdueKeys(ctx context.Context, st standstill, wai
 			s.r.testbed.Secrets.Hide(err.Error()))
 	}
 
-	hold, follows := s.awaitAnyHold(ctx, waiter, changed, s.ttl/5)
+	hold, follows, err := s.awaitAnyHold(ctx, waiter, changed, s.ttl/5)
 	s.r.clients.killAll()
+	if err != nil {
+		return err
+	}
 	if !follows {
 		return nothingShown("no other client acquired the lock, not even when the test had %s", change)
 	}
@@ -181,22 +184,24 @@ func (s *scenarioPlay) deleteKeys(ctx context.Context, keys lockkeys.Keys) error
 }
 
 // awaitAnyHold returns the first hold after a change that frees the lock within a time. A waiter that blocks would not notice
-// that, so one more copy of a client starts then.
-func (s *scenarioPlay) awaitAnyHold(ctx context.Context, client int, changed, freeWithin time.Duration) (worklog.Hold, bool) {
+// that, so one more copy of a client starts then. The error is that of a copy that cannot be started.
+func (s *scenarioPlay) awaitAnyHold(ctx context.Context, client int, changed, freeWithin time.Duration) (_ worklog.Hold, follows bool, _ error) {
 	first := func() int { return slices.IndexFunc(s.holds, func(h worklog.Hold) bool { return h.First > changed }) }
 
-	// Errors are ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
+	// The errors of the waits are ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
 	_ = s.await(ctx, func() bool { return first() >= 0 || s.now() > changed+freeWithin })
 	if first() < 0 {
-		_, _ = s.r.clients.start(client)
+		if _, err := s.r.clients.start(client); err != nil {
+			return worklog.Hold{}, false, err
+		}
 		s.allowExit(client)
 		_ = s.await(ctx, func() bool { return first() >= 0 || s.now() > changed+freeWithin+s.watchLength() })
 	}
 
 	if first() < 0 {
-		return worklog.Hold{}, false
+		return worklog.Hold{}, false, nil
 	}
-	return s.holds[first()], true
+	return s.holds[first()], true, nil
 }
 
 // reportNeverFree reports that a hold has followed a change.

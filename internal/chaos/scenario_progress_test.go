@@ -1,0 +1,49 @@
+package chaos
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// Without the new copy, a missing hold says nothing about the lock.
+func TestProgress_NamesACopyThatCannotStartAfterAChange(t *testing.T) {
+	testmain.NeedRedis(t)
+	keyWithoutTTL := unchanged(nil, keyUntil("job", 0))
+
+	for name, change := range map[string]func(context.Context, *scenarioPlay) error{
+		"the old copies were ended": func(ctx context.Context, s *scenarioPlay) error {
+			return s.endOldCopies(ctx, keyWithoutTTL, s.r.clients.current(0))
+		},
+		"the keys were deleted": func(ctx context.Context, s *scenarioPlay) error {
+			return s.deleteOverdueKeys(ctx, keyWithoutTTL, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// A script could still be needed by its shell when the test removes it, so the program is a link.
+			program := filepath.Join(t.TempDir(), "sh")
+			require.NoError(t, os.Symlink("/bin/sh", program))
+			c := Config{Nodes: 1, Clients: 2, TTL: 300 * time.Millisecond, Program: []string{program, "-c", "sleep 600"}, scenario: new(scenario)}.withDefaults()
+
+			_, err := withRun(t.Context(), c, c.testbedSpec(), func(ctx context.Context, r *run) (Result, error) {
+				for client := range c.Clients {
+					_, err := r.clients.start(client)
+					require.NoError(t, err)
+				}
+				require.NoError(t, os.Remove(program))
+
+				return Result{}, change(ctx, &scenarioPlay{attempt: attempt{ttl: c.TTL}, r: r})
+			})
+
+			require.ErrorIs(t, err, fs.ErrNotExist)
+			require.ErrorContains(t, err, "client1#2 cannot be started")
+		})
+	}
+}
