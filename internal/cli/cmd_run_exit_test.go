@@ -25,12 +25,6 @@ import (
 // the signal, so it does not matter which of them is the first after the job's end.
 func signalUntilExit(t *testing.T, f *fleet, sig syscall.Signal, args, lines string) said {
 	t.Helper()
-	return signalEvery(t, 700*time.Millisecond, f, sig, args, lines)
-}
-
-// signalEvery is signalUntilExit with a time between the signals.
-func signalEvery(t *testing.T, interval time.Duration, f *fleet, sig syscall.Signal, args, lines string) said {
-	t.Helper()
 	began := filepath.Join(t.TempDir(), "began")
 	job := script(t, fmt.Sprintf("trap '' TERM HUP; : >'%s'; %s", began, lines))
 	cmd := process(t, f.env, append(strings.Fields(args), "job", "--", job)...)
@@ -47,7 +41,7 @@ func signalEvery(t *testing.T, interval time.Duration, f *fleet, sig syscall.Sig
 		select {
 		case <-exited:
 			return said{code: cmd.ProcessState.ExitCode(), err: stderr.String()}
-		case <-time.After(interval):
+		case <-time.After(700 * time.Millisecond):
 		}
 	}
 	require.FailNow(t, "redlock has ignored the signals")
@@ -56,10 +50,15 @@ func signalEvery(t *testing.T, interval time.Duration, f *fleet, sig syscall.Sig
 
 func TestASignalDuringTheExitLeavesTheCommandsExitCode(t *testing.T) {
 	t.Parallel()
+	env := append(fleetOf(t, "30s", "1s").env, termAtExit+"=1")
 
-	r := signalEvery(t, 100*time.Microsecond, fleetOf(t, "30s", "1s"), syscall.SIGTERM, "run", "sleep 0.3; exit 3")
+	for _, subcommand := range []string{"run", "elect"} {
+		t.Run(subcommand, func(t *testing.T) {
+			r := run(t, env, subcommand, "job", "--", "sh", "-c", "exit 3")
 
-	require.Equal(t, 3, r.code, r.err)
+			require.Equal(t, 3, r.code, r.err)
+		})
+	}
 }
 
 func TestASignalEndsTheWaitOfARelease(t *testing.T) {

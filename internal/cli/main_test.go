@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	if os.Getenv("REDLOCK_TEST_MAIN") != "" { // the test binary as the command itself
-		os.Exit(Run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
+		os.Exit(runAsCommand())
 	}
 	// Under nohup, or in a script's background, these signals are ignored, and the commands that the tests signal would
 	// inherit that. A signal that this process catches has its default action in a child.
@@ -47,6 +47,20 @@ func TestMain(m *testing.M) {
 	diag.AdviseCommand() // or the texts would depend on whether an earlier test has called Run
 	silenceRedis()       // before any test has a client that reads the logger
 	testmain.Run(m)
+}
+
+// termAtExit is a variable that makes the command get SIGTERM in the last moment before it exits. No other process can aim at that.
+const termAtExit = "TEST_TERM_AT_EXIT"
+
+// runAsCommand does what the command's main does, and returns the exit code.
+func runAsCommand() int {
+	code := Run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr)
+
+	if os.Getenv(termAtExit) != "" {
+		_ = posix.Kill(os.Getpid(), syscall.SIGTERM)
+		time.Sleep(100 * time.Millisecond) // another thread may be the one that gets the signal
+	}
+	return code
 }
 
 // said is what an invocation printed, and its exit code.
