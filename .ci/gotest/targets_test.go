@@ -62,6 +62,27 @@ func TestEveryTargetThatChecksIsRun(t *testing.T) {
 	}
 }
 
+func TestTheGatePassesOnlyIfItRunsToItsEnd(t *testing.T) {
+	// In this folder the gate has no commit to clone, and installs and starts nothing.
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, ".ci"), 0o750); err != nil {
+		t.Fatal(err)
+	}
+	testmain.WriteProgram(t, filepath.Join(dir, ".ci", "run"), readFile(t, "../run"))
+	for _, tool := range []string{"apt-get", "docker", "git", "redis-server"} {
+		testmain.WriteProgram(t, filepath.Join(dir, tool), "#!/bin/sh\n")
+	}
+
+	for _, targets := range []string{"", "release-check"} {
+		for recipe, passes := range map[string]bool{"true": true, "false": false, "kill -TERM $PPID": false} {
+			_, printed, err := script(t, dir, recipe, "GOTEST_TIMES=", "sh", "-c", "PATH=$PWD:$PATH exec .ci/run "+targets)
+			if (err == nil) != passes || strings.Contains(printed, "CI passed") != passes {
+				t.Errorf(".ci/run %s, whose make does %q: %v\n%s", targets, recipe, err, printed)
+			}
+		}
+	}
+}
+
 func TestAFailedPartFailsTheReleaseCheckAfterTheOthers(t *testing.T) {
 	calls, printed, err := script(t, "../..", `[ "$2" != campaigns ]`, ".ci/release-check", "campaigns", "servers")
 	if err == nil || len(calls) != 2 || !strings.Contains(printed, "PARTS='campaigns'") {
