@@ -63,7 +63,7 @@ func TestEveryTargetThatChecksIsRun(t *testing.T) {
 }
 
 func TestTheGatePassesOnlyIfItRunsToItsEnd(t *testing.T) {
-	// In this folder the gate has no commit to clone, and installs and starts nothing.
+	// With these tools, which do nothing, the gate installs, starts and clones nothing.
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, ".ci"), 0o750); err != nil {
 		t.Fatal(err)

@@ -40,11 +40,10 @@ func (s *scenarioPlay) startNewcomer(ctx context.Context, t turn) (newcomer, err
 	n := newcomer{old: t, hasWorked: s.hasShortHolds(t), expiry: keys.FirstExpiry()}
 	n.isAsking = n.hasWorked || requests.HeardAt() != 0 && !s.isTrafficHidden()
 
-	p, err := s.r.clients.start(t.client())
+	p, err := s.startCopy(t.client())
 	if err != nil {
 		return newcomer{}, err
 	}
-	s.allowExit(p.client)
 	n.fresh = turn{copies: []*process{p}, from: s.now(), isLong: t.isLong}
 	return n, nil
 }

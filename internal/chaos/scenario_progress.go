@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -191,10 +192,9 @@ func (s *scenarioPlay) awaitAnyHold(ctx context.Context, client int, changed, fr
 	// The errors of the waits are ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
 	_ = s.await(ctx, func() bool { return first() >= 0 || s.now() > changed+freeWithin })
 	if first() < 0 {
-		if _, err := s.r.clients.start(client); err != nil {
+		if _, err := s.startCopy(client); err != nil {
 			return worklog.Hold{}, false, err
 		}
-		s.allowExit(client)
 		_ = s.await(ctx, func() bool { return first() >= 0 || s.now() > changed+freeWithin+s.watchLength() })
 	}
 
@@ -202,6 +202,18 @@ func (s *scenarioPlay) awaitAnyHold(ctx context.Context, client int, changed, fr
 		return worklog.Hold{}, false, nil
 	}
 	return s.holds[first()], true, nil
+}
+
+// startCopy starts one more copy of a client, which may exit. If that fails the play shows nothing: any other error would
+// discard its evidence, such as a key without a TTL, and the sweep could then pass.
+func (s *scenarioPlay) startCopy(client int) (*process, error) {
+	p, err := s.r.clients.start(client)
+	if err != nil {
+		return nil, nothingShown("no other client acquired the lock, and the test could not find out why: %s", strings.TrimPrefix(err.Error(), "chaos: "))
+	}
+
+	s.allowExit(client)
+	return p, nil
 }
 
 // reportNeverFree reports that a hold has followed a change.

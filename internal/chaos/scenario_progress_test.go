@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -42,8 +41,9 @@ func TestProgress_NamesACopyThatCannotStartAfterAChange(t *testing.T) {
 				return Result{}, change(ctx, &scenarioPlay{attempt: attempt{ttl: c.TTL}, r: r})
 			})
 
-			require.ErrorIs(t, err, fs.ErrNotExist)
 			require.ErrorContains(t, err, "client1#2 cannot be started")
+			require.ErrorContains(t, err, program)
+			require.True(t, isNothingShown(err), "another error would discard the play's evidence")
 		})
 	}
 }
