@@ -81,6 +81,10 @@ def play():
     print("with the manual's settings:", start().stdout.readline(), end="")
 
 
+# A line that never comes must fail this test, and not hold up all others until their time is up.
+signal.signal(signal.SIGALRM, lambda *_: sys.exit("a program has not printed its line"))
+signal.alarm(3 * PATIENCE)
+
 try:
     play()
 finally:

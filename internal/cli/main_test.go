@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,13 +35,6 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv("REDLOCK_TEST_MAIN") != "" { // the test binary as the command itself
 		os.Exit(runAsCommand())
-	}
-	// Under nohup, or in a script's background, these signals are ignored, and the commands that the tests signal would
-	// inherit that. A signal that this process catches has its default action in a child.
-	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
-		if signal.Ignored(s) {
-			signal.Notify(make(chan os.Signal, 1), s)
-		}
 	}
 	diag.AdviseCommand() // or the texts would depend on whether an earlier test has called Run
 	silenceRedis()       // before any test has a client that reads the logger

@@ -8,7 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -25,6 +27,7 @@ func Run(m *testing.M, options ...goleak.Option) {
 		os.Exit(2)
 	}
 	initResolver()
+	catchIgnoredSignals()
 	var said heldBack
 	var log io.Writer = &said
 	if flag.Lookup("test.v").Value.String() == "test2json" {
@@ -39,6 +42,16 @@ func Run(m *testing.M, options ...goleak.Option) {
 func initResolver() {
 	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
 	_, _ = offline.LookupHost(context.Background(), "localhost")
+}
+
+// catchIgnoredSignals lets tests signal the programs that they start. Under nohup, or in a script's background, these signals
+// are ignored, and a child would inherit that. A signal that this process catches has its default action in a child.
+func catchIgnoredSignals() {
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		if signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
+	}
 }
 
 // Held begins the lines of the log in the output of go test -json, for its reader to hold back.
