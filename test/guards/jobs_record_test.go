@@ -181,10 +181,17 @@ func scenarioFullDisk(t *testing.T) string {
 		pause := redlock.WithCrashPause(time.Minute)
 		lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "job", pause)
 		require.NoError(t, err)
+		synctest.Wait() // the marker reaches the third node too
+
 		for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release} {
 			mems[2].Refuse(op, errors.New("MISCONF Errors writing to the AOF file: No space left on device"))
 		}
 		require.NoError(t, lease.Release(t.Context()))
+
+		// A majority decides the next host's write, so the full node's marker is seen only if that node answers first.
+		for _, healthy := range mems[:2] {
+			healthy.Delay(time.Millisecond)
+		}
 		if runOnce(t, mems, pause, redlock.WithWait(0)) != nil {
 			return "a node that takes no writes began a pause"
 		}

@@ -344,8 +344,12 @@ func scenarioUnlockedBeforeARefill(t *testing.T) string {
 		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
 		mems[0].Forget()
 		time.Sleep(3400 * time.Millisecond)
-		mems[1].Delete("lock:x")
-		mems[2].Delete("lock:x")
+
+		// These two answer last. Their answers end the lease, and the refill would not be sent after that.
+		for _, unlocked := range mems[1:] {
+			unlocked.Delete("lock:x")
+			unlocked.Delay(time.Millisecond)
+		}
 		time.Sleep(time.Second)
 		return sinIfUnlockIsUndone(mems, holder)
 	})
