@@ -32,6 +32,7 @@ func (s *scenarioPlay) playEnding(ctx context.Context) error {
 
 	switch {
 	case errors.Is(err, errLateTurn):
+		s.isEndingLate = true
 		s.addNote("after the fault a copy took very long to hold the lock again, so the rest of the ending was left out")
 	case errors.Is(err, errNoWaiter):
 		s.addNote("a copy did not lock again after its hold, so its next hold was not tested")

@@ -52,9 +52,7 @@ func (s *scenarioPlay) startNewcomer(ctx context.Context, t turn) (newcomer, err
 func (s *scenarioPlay) watchNewcomer(ctx context.Context, n newcomer) error {
 	late := s.awaitBeside(ctx, n.old, n.fresh, startUp)
 
-	// The hold may be an old copy's, since the new one may have mended what that lacked, such as a script.
-	either := turn{copies: slices.Concat(n.old.copies, n.fresh.copies), from: n.old.from, isLong: n.old.isLong}
-	hold, follows := s.holdFor(either)
+	hold, follows := s.holdFor(n.turnThatEndsStandstill())
 	hadSpokenBy := func(at time.Duration) bool { return s.r.traffic.SpokeBefore(n.fresh.copies[0].name, at) }
 	if follows && n.isAsking && n.hasFollowedAtOnce(hold, s.ttl, hadSpokenBy) && !s.r.workLog.hasViolation() {
 		return s.reportStuck(n, n.old.copies[:1], hold)
@@ -63,6 +61,18 @@ func (s *scenarioPlay) watchNewcomer(ctx context.Context, n newcomer) error {
 		return late
 	}
 	return s.repeatNewcomer(ctx, n)
+}
+
+// turnThatEndsStandstill returns the hold that the old copies did not achieve alone. It may be an old copy's, since the new one
+// may have mended what that lacked, such as the script of the acquire.
+func (n newcomer) turnThatEndsStandstill() turn {
+	copies := slices.Concat(n.old.copies, n.fresh.copies)
+	if n.hasWorked {
+		return turn{copies: copies, from: n.old.from, isLong: true}
+	}
+
+	// A short hold counts too: the old copy may still lack the script of the renewal, so a long one would come too late to be evidence.
+	return turn{copies: copies, from: n.fresh.from}
 }
 
 // hasFollowedAtOnce reports whether a hold began right after the new copy's first request, and no expiry explains that.

@@ -27,3 +27,19 @@ func TestNewcomer_ExplainsOnlyAHoldThatFollowsAtOnce(t *testing.T) {
 		require.Equal(t, c.isItsWork, c.newcomer.hasFollowedAtOnce(hold, progressTTL, hadSpokenBy), name)
 	}
 }
+
+// The old copy a has missed a long turn since 10 s, and the new copy b starts at 40 s.
+func TestNewcomer_IsJudgedByTheFirstHoldThatTheOldCopiesDidNotAchieve(t *testing.T) {
+	early, short, long := holdOf("a.1", 11, 12), holdOf("a.2", 40.1, 43.4), holdOf("b.1", 44, 64)
+	a := attemptOf("", 1, early, short, long)
+	n := newcomer{
+		old:   turn{copies: []*process{{name: "a"}}, from: inSeconds(10), isLong: true},
+		fresh: turn{copies: []*process{{name: "b"}}, from: inSeconds(40), isLong: true},
+	}
+
+	for hasWorked, want := range map[bool]string{false: short.ID, true: long.ID} {
+		n.hasWorked = hasWorked
+		hold, _ := a.holdFor(n.turnThatEndsStandstill())
+		require.Equal(t, want, hold.ID, "the old copy has had short holds before: %v", hasWorked)
+	}
+}

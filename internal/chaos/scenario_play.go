@@ -131,6 +131,7 @@ func (s *scenarioPlay) completeResult(out *Result, ending error) {
 		}
 	case out.Verdict == Clean:
 		out.Reason = cmp.Or(s.noteOfExit(), s.note)
+		out.mayRepeat = s.isEndingLate // the new copy may have mended a stuck lock, too slowly to be evidence
 	}
 }
 

@@ -70,6 +70,16 @@ func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 	require.True(t, out.mayRepeat)
 }
 
+func TestAPlayThatPassesIsRepeatedOnlyIfItsEndingWasLate(t *testing.T) {
+	for _, isLate := range []bool{false, true} {
+		out := Result{Verdict: Clean}
+		(&scenarioPlay{r: new(run), isEndingLate: isLate}).completeResult(&out, nil)
+
+		require.Equal(t, Clean, out.Verdict)
+		require.Equal(t, isLate, out.mayRepeat)
+	}
+}
+
 func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
 	for lastLine, want := range map[float64]float64{0.4: 12.6, 7.6: 12.5, 12: 1} {
 		a := attemptOf(fault.KillEmpty, 1, holdOf("a.1", 0, lastLine), holdOf("b.1", 13, 20))

@@ -44,6 +44,7 @@ type scenarioPlay struct {
 	isOnMinority   bool // the swept client was stopped on fewer servers than a majority
 	isBlocked      bool // the swept client has left a key without the TTL that it normally has
 	isKeptByACopy  bool // the lock came free when the old copies were ended
+	isEndingLate   bool // the turn of the ending came only after the test had started a new copy
 	hasAddedWaiter bool
 
 	violations []judge.Violation // the violations that the order of the lines does not show
