@@ -50,11 +50,12 @@ func signalUntilExit(t *testing.T, f *fleet, sig syscall.Signal, args, lines str
 
 func TestASignalDuringTheExitLeavesTheCommandsExitCode(t *testing.T) {
 	t.Parallel()
-	env := append(fleetOf(t, "30s", "1s").env, termAtExit+"=1")
+	f := fleetOf(t, "30s", "1s")
+	f.env = append(f.env, termAtExit+"=1")
 
 	for _, subcommand := range []string{"run", "elect"} {
 		t.Run(subcommand, func(t *testing.T) {
-			r := run(t, env, subcommand, "job", "--", "sh", "-c", "exit 3")
+			r := run(t, f.env, subcommand, "job", "--", "sh", "-c", "exit 3")
 
 			require.Equal(t, 3, r.code, r.err)
 		})
