@@ -204,16 +204,21 @@ func (s *scenarioPlay) awaitAnyHold(ctx context.Context, client int, changed, fr
 	return s.holds[first()], true, nil
 }
 
-// startCopy starts one more copy of a client, which may exit. If that fails the play shows nothing: any other error would
-// discard its evidence, such as a key without a TTL, and the sweep could then pass.
+// startCopy starts one more copy of a client, which may exit.
 func (s *scenarioPlay) startCopy(client int) (*process, error) {
 	p, err := s.r.clients.start(client)
 	if err != nil {
-		return nil, nothingShown("no other client acquired the lock, and the test could not find out why: %s", strings.TrimPrefix(err.Error(), "chaos: "))
+		return nil, nothingShownWithoutCopy(err)
 	}
 
 	s.allowExit(client)
 	return p, nil
+}
+
+// nothingShownWithoutCopy returns the ending of a play in which a copy has failed to start. Any other error would discard the
+// play's evidence, such as a key without a TTL, and the sweep could then pass.
+func nothingShownWithoutCopy(cause error) error {
+	return nothingShown("no other client acquired the lock, and the test could not find out why: %s", strings.TrimPrefix(cause.Error(), "chaos: "))
 }
 
 // reportNeverFree reports that a hold has followed a change.

@@ -24,6 +24,15 @@ func TestProgress_NamesACopyThatCannotStartAfterAChange(t *testing.T) {
 		"the keys were deleted": func(ctx context.Context, s *scenarioPlay) error {
 			return s.deleteOverdueKeys(ctx, keyWithoutTTL, 0)
 		},
+		"a newcomer is due": func(ctx context.Context, s *scenarioPlay) error {
+			_, err := s.startNewcomer(ctx, turn{copies: []*process{s.r.clients.current(0)}})
+			return err
+		},
+		"the copy of a turn has ended": func(ctx context.Context, s *scenarioPlay) error {
+			ended := s.r.clients.current(0)
+			s.r.clients.kill(ended)
+			return s.awaitTurn(ctx, &turn{copies: []*process{ended}})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// A script could still be needed by its shell when the test removes it, so the program is a link.

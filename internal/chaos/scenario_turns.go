@@ -142,7 +142,12 @@ func (s *scenarioPlay) replacementOf(p *process) (*process, error) {
 	if current := s.r.clients.current(p.client); !current.hasEnded() {
 		return current, nil
 	}
-	return s.r.clients.start(p.client)
+
+	replacement, err := s.r.clients.start(p.client)
+	if err != nil {
+		return nil, nothingShownWithoutCopy(err)
+	}
+	return replacement, nil
 }
 
 // turnOfOthers returns the turn of any copy but one.
