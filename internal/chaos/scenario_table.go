@@ -39,7 +39,7 @@ type Row struct {
 
 	scenario             *scenario
 	passedEarlierRequest bool   // the sweep's fault did no harm at an earlier request
-	run                  Result // of the last attempt
+	run                  Result // of the attempt that stands for all
 	err                  error  // why the scenario could not be played, or nil
 }
 
@@ -69,7 +69,7 @@ func (t table) deciding() Result {
 }
 
 const (
-	// maxAttempts is how often a scenario is played whose fault has failed, or has missed the hold.
+	// maxAttempts is how often a scenario is played whose fault has failed or has missed the hold, or whose ending was late.
 	maxAttempts = 3
 	// mostPlays is how many plays may run at once on plain servers. A play takes up to seven TTLs and mostly waits, so a
 	// test ends soon only if few plays have to wait for others.
@@ -217,9 +217,22 @@ func (row *Row) play(ctx context.Context, c Config) error {
 
 // outcome is what came of the attempts at a scenario.
 type outcome struct {
-	run      Result // of the last attempt
+	run      Result // of the attempt that stands for all
 	attempts int
 	err      error // why the scenario could not be played, or nil
+}
+
+// add counts an attempt, and lets it stand for all. A play that has passed is repeated only to look for the bug that its late
+// ending hints at, so it keeps its verdict and its note unless the repeat finds one.
+func (o *outcome) add(run Result, err error) {
+	hasPassed := o.attempts > 0 && o.run.Verdict == Clean
+	o.attempts++
+	if hasPassed && run.Verdict != Violated && !run.isBlocked {
+		return
+	}
+
+	o.run = run
+	o.err = err
 }
 
 func (row *Row) take(result outcome) {
@@ -237,7 +250,7 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 	}
 	c = c.withDefaults()
 
-	for again := true; again && result.attempts < attempts; result.attempts++ {
+	for again := true; again && result.attempts < attempts; {
 		if ctx.Err() != nil {
 			return outcome{}, context.Cause(ctx)
 		}
@@ -246,15 +259,14 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
 		case err == nil:
-			result.run = out
+			result.add(out, nil)
 			again = out.mayRepeat
 		case ctx.Err() != nil, isHarmed && !c.isSelfHosted():
 			// A user's server that may be down ends the test. Self-hosted servers are new in each play.
 			return outcome{}, err
 		default:
-			result.err = err
+			result.add(c.resultOfFailure(err), err)
 			again = false
-			result.run = c.resultOfFailure(err)
 		}
 	}
 	return result, nil
@@ -270,7 +282,7 @@ func (c Config) resultOfFailure(err error) Result {
 	}
 }
 
-// fill copies the result of the last attempt. A scenario that does not apply counts only if it was asked for by name.
+// fill copies the result of the attempts. A scenario that does not apply counts only if it was asked for by name.
 func (row *Row) fill(isNamed bool) error {
 	row.copyResult()
 	switch {

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,4 +15,29 @@ func TestPlayScenarios_FailsIfNoScenarioCounts(t *testing.T) {
 	_, err := playScenarios(t.Context(), c)
 
 	require.ErrorContains(t, err, "no scenario could test the lock; minority-holder: needs three")
+}
+
+func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatFindsABug(t *testing.T) {
+	late := outcome{run: Result{Verdict: Clean, Reason: "the ending was late"}}
+	passed := outcome{run: Result{Verdict: Clean}}
+	missed := outcome{run: Result{Verdict: Nothing, Reason: "the fault missed the hold"}}
+	failed := outcome{run: Result{Verdict: Nothing}, err: errors.New("a server did not start")}
+	violated := outcome{run: Result{Verdict: Violated}}
+	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true}}
+
+	for name, c := range map[string]struct{ first, repeat, want outcome }{
+		"the repeat passes":                     {late, passed, late},
+		"the repeat misses the hold":            {late, missed, late},
+		"the repeat cannot be played":           {late, failed, late},
+		"the repeat finds a violation":          {late, violated, violated},
+		"the repeat leaves a key without a TTL": {late, blocked, blocked},
+		"a miss is followed by a pass":          {missed, passed, passed},
+		"a miss is followed by a failure":       {missed, failed, failed},
+	} {
+		var got outcome
+		got.add(c.first.run, c.first.err)
+		got.add(c.repeat.run, c.repeat.err)
+
+		require.Equal(t, outcome{run: c.want.run, err: c.want.err, attempts: 2}, got, name)
+	}
 }

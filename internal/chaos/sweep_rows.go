@@ -16,7 +16,7 @@ const (
 	sweptRequests = 6
 	// sweptRequestsByName is the same for a scenario that was asked for by name.
 	sweptRequestsByName = 30
-	// placeAttempts is how often a place is played that was missed.
+	// placeAttempts is how often a place is played that was missed, or whose ending was late.
 	placeAttempts = 2
 )
 
