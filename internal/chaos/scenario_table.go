@@ -223,11 +223,13 @@ type outcome struct {
 }
 
 // add counts an attempt, and lets it stand for all. A play that has passed is repeated only to look for the bug that its late
-// ending hints at, so it keeps its verdict and its note unless the repeat finds one.
+// ending hints at, so it keeps its verdict and its note if the repeat passes, has bad luck, or cannot be played.
 func (o *outcome) add(run Result, err error) {
 	hasPassed := o.attempts > 0 && o.run.Verdict == Clean
+	hadBadLuck := run.mayRepeat && !run.isBlocked
+
 	o.attempts++
-	if hasPassed && run.Verdict != Violated && !run.isBlocked {
+	if hasPassed && (run.Verdict == Clean || hadBadLuck || err != nil) {
 		return
 	}
 

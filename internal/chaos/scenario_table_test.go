@@ -17,13 +17,15 @@ func TestPlayScenarios_FailsIfNoScenarioCounts(t *testing.T) {
 	require.ErrorContains(t, err, "no scenario could test the lock; minority-holder: needs three")
 }
 
-func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatFindsABug(t *testing.T) {
+func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatShowsMore(t *testing.T) {
 	late := outcome{run: Result{Verdict: Clean, Reason: "the ending was late"}}
 	passed := outcome{run: Result{Verdict: Clean}}
-	missed := outcome{run: Result{Verdict: Nothing, Reason: "the fault missed the hold"}}
+	missed := outcome{run: Result{Verdict: Nothing, Reason: "the fault missed the hold", mayRepeat: true}}
 	failed := outcome{run: Result{Verdict: Nothing}, err: errors.New("a server did not start")}
 	violated := outcome{run: Result{Verdict: Violated}}
-	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true}}
+	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true, mayRepeat: true}}
+	crashed := outcome{run: Result{Verdict: Nothing, programErr: new(ProgramError)}}
+	stuck := outcome{run: Result{Verdict: Nothing, Reason: "no other client acquired the lock"}}
 
 	for name, c := range map[string]struct{ first, repeat, want outcome }{
 		"the repeat passes":                     {late, passed, late},
@@ -31,6 +33,8 @@ func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatFindsABug(t *testing.T
 		"the repeat cannot be played":           {late, failed, late},
 		"the repeat finds a violation":          {late, violated, violated},
 		"the repeat leaves a key without a TTL": {late, blocked, blocked},
+		"the program fails in the repeat":       {late, crashed, crashed},
+		"the lock stands still in the repeat":   {late, stuck, stuck},
 		"a miss is followed by a pass":          {missed, passed, passed},
 		"a miss is followed by a failure":       {missed, failed, failed},
 	} {
