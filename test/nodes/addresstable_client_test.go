@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -60,7 +61,9 @@ func (c *addressClient) repeat(t *testing.T, call func(context.Context) error) {
 
 	ctx := t.Context()
 	working.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(loadStep) {
+		// At one even pace the clients can settle into an order in which each read of the probe record gets a turn.
+		// Nobody then relies on another's probe, and requireSharing would wait in vain.
+		for ; ctx.Err() == nil; time.Sleep(loadStep/2 + rand.N(loadStep)) {
 			if err := call(ctx); err != nil && !errors.Is(err, redlock.ErrHeld) {
 				c.lastFailure.Store(&err)
 			}
