@@ -229,12 +229,15 @@ func (o *outcome) add(run Result, err error) {
 	hadBadLuck := run.mayRepeat && !run.isBlocked
 
 	o.attempts++
-	if hasPassed && (run.Verdict == Clean || hadBadLuck || err != nil) {
-		return
+	switch {
+	case hasPassed && err != nil:
+		o.run.Reason += "; the play could not be repeated: " + run.Reason
+	case hasPassed && (run.Verdict == Clean || hadBadLuck):
+		// The repeat has shown nothing new.
+	default:
+		o.run = run
+		o.err = err
 	}
-
-	o.run = run
-	o.err = err
 }
 
 func (row *Row) take(result outcome) {

@@ -21,7 +21,8 @@ func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatShowsMore(t *testing.T
 	late := outcome{run: Result{Verdict: Clean, Reason: "the ending was late"}}
 	passed := outcome{run: Result{Verdict: Clean}}
 	missed := outcome{run: Result{Verdict: Nothing, Reason: "the fault missed the hold", mayRepeat: true}}
-	failed := outcome{run: Result{Verdict: Nothing}, err: errors.New("a server did not start")}
+	failed := outcome{run: Result{Verdict: Nothing, Reason: "no server started"}, err: errors.New("chaos: no server started")}
+	unrepeated := outcome{run: Result{Verdict: Clean, Reason: "the ending was late; the play could not be repeated: no server started"}}
 	violated := outcome{run: Result{Verdict: Violated}}
 	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true, mayRepeat: true}}
 	crashed := outcome{run: Result{Verdict: Nothing, programErr: new(ProgramError)}}
@@ -30,7 +31,7 @@ func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatShowsMore(t *testing.T
 	for name, c := range map[string]struct{ first, repeat, want outcome }{
 		"the repeat passes":                     {late, passed, late},
 		"the repeat misses the hold":            {late, missed, late},
-		"the repeat cannot be played":           {late, failed, late},
+		"the repeat cannot be played":           {late, failed, unrepeated},
 		"the repeat finds a violation":          {late, violated, violated},
 		"the repeat leaves a key without a TTL": {late, blocked, blocked},
 		"the program fails in the repeat":       {late, crashed, crashed},
