@@ -226,12 +226,12 @@ type outcome struct {
 // ending hints at, so it keeps its verdict and its note if the repeat passes, has bad luck, or cannot be played.
 func (o *outcome) add(run Result, err error) {
 	hasPassed := o.attempts > 0 && o.run.Verdict == Clean
-	hadBadLuck := run.mayRepeat && !run.isBlocked
+	hadBadLuck := run.mayRepeat && !run.isBlocked && run.programErr == nil
 
 	o.attempts++
 	switch {
 	case hasPassed && err != nil:
-		o.run.Reason += "; the play could not be repeated: " + run.Reason
+		o.run.Reason += "; a repeat could not be played: " + run.Reason
 	case hasPassed && (run.Verdict == Clean || hadBadLuck):
 		// The repeat has shown nothing new.
 	default:

@@ -22,10 +22,11 @@ func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatShowsMore(t *testing.T
 	passed := outcome{run: Result{Verdict: Clean}}
 	missed := outcome{run: Result{Verdict: Nothing, Reason: "the fault missed the hold", mayRepeat: true}}
 	failed := outcome{run: Result{Verdict: Nothing, Reason: "no server started"}, err: errors.New("chaos: no server started")}
-	unrepeated := outcome{run: Result{Verdict: Clean, Reason: "the ending was late; the play could not be repeated: no server started"}}
+	unrepeated := outcome{run: Result{Verdict: Clean, Reason: "the ending was late; a repeat could not be played: no server started"}}
 	violated := outcome{run: Result{Verdict: Violated}}
 	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true, mayRepeat: true}}
 	crashed := outcome{run: Result{Verdict: Nothing, programErr: new(ProgramError)}}
+	crashedAndMissed := outcome{run: Result{Verdict: Nothing, programErr: new(ProgramError), mayRepeat: true}}
 	stuck := outcome{run: Result{Verdict: Nothing, Reason: "no other client acquired the lock"}}
 
 	for name, c := range map[string]struct{ first, repeat, want outcome }{
@@ -35,6 +36,7 @@ func TestOutcome_APlayThatHasPassedYieldsOnlyToARepeatThatShowsMore(t *testing.T
 		"the repeat finds a violation":          {late, violated, violated},
 		"the repeat leaves a key without a TTL": {late, blocked, blocked},
 		"the program fails in the repeat":       {late, crashed, crashed},
+		"the program fails, as does the fault":  {late, crashedAndMissed, crashedAndMissed},
 		"the lock stands still in the repeat":   {late, stuck, stuck},
 		"a miss is followed by a pass":          {missed, passed, passed},
 		"a miss is followed by a failure":       {missed, failed, failed},
