@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -380,6 +381,46 @@ func TestRun_GoesOnIfTheCommandHandlesAStopSignalBesideASuspendedChild(t *testin
 	t.Parallel()
 	text := "sleep 100 & child=$!; kill -STOP $child; trap 'sleep 1; kill -KILL $child; exit 7' TTIN; echo $$; while :; do sleep 0.01; done"
 	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, text))
+	startAndReadPID(t, cmd)
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))
+	require.Eventually(t, func() bool { return hasExited(cmd.Process.Pid) }, waitFor, tick)
+	_ = cmd.Wait()
+	require.Equal(t, 7, cmd.ProcessState.ExitCode())
+}
+
+// A child that the command has just forked still has the command's handler, and is about to drop it. If the signal
+// stopped that child, the command would wait for it forever, and keep the lock.
+func TestRun_AStopSignalThatTheCommandHandlesSparesAChildThatIsStarting(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+	text := `trap : TTIN; echo $$; until [ -e "$1" ]; do sleep 0; done; exit 7`
+
+	for _, shell := range []string{"bash", "sh"} { // one forks, the other may vfork
+		done := filepath.Join(t.TempDir(), "done")
+		cmd := process(t, f.env, "run", shell, "--", shell, "-c", text, shell, done)
+		startAndReadPID(t, cmd)
+
+		// Only some of the signals meet a child between its fork and its exec.
+		for range 300 {
+			require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))
+			time.Sleep(tick)
+		}
+
+		require.NoError(t, os.WriteFile(done, nil, 0o600))
+		require.Eventually(t, func() bool { return hasExited(cmd.Process.Pid) }, waitFor, tick, shell)
+		_ = cmd.Wait()
+		require.Equal(t, 7, cmd.ProcessState.ExitCode(), shell)
+	}
+}
+
+// Only its age tells a worker with a handler of its own from a child that is starting.
+func TestRun_AStopSignalThatTheCommandHandlesReachesAForkedWorkerThatHandlesItToo(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	worker := "trap 'kill -USR1 $$; exit' TTIN; sleep 1.1; echo $$; while :; do sleep 0.01; done"
+	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap : TTIN; trap 'exit 7' USR1; ("+worker+") & while :; do sleep 0.01; done"))
 	startAndReadPID(t, cmd)
 
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))

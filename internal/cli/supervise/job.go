@@ -184,7 +184,8 @@ func (j *job) suspend(sig syscall.Signal) {
 	}
 
 	for _, p := range j.processes(butDaemons) {
-		if slices.Contains(j.groups(), p.group) && p.handles(sig) {
+		hasOwnHandler := p.handles(sig) && (p.pid == j.command || !p.isStarting())
+		if slices.Contains(j.groups(), p.group) && hasOwnHandler {
 			_ = p.signal(sig)
 		}
 	}

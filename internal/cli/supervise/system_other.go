@@ -42,6 +42,8 @@ func childrenOf(int) []int { return nil }
 
 func processOf(int) (process, bool) { return process{}, false }
 
+func (process) isStarting() bool { return false }
+
 func isAloneInGroup() bool { return false }
 
 type pidfd struct{}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 	"unicode"
 
 	"golang.org/x/sys/unix"
@@ -101,6 +102,17 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 		exiting: field(9)&exiting != 0, stopped: fields[0] == "T",
 		ended: isFirstThreadDead && threads <= 1, // other threads may outlive the first
 	}, true
+}
+
+// isStarting reports whether p is less than a second old. Its signal handlers may then still be its parent's, which it can
+// drop at any moment. The flag PF_FORKNOEXEC would not tell, since exec clears it before it resets the handlers.
+func (p process) isStarting() bool {
+	const tick = 10 * time.Millisecond // the unit of times in /proc
+
+	var sinceBoot unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &sinceBoot) // every kernel that Go supports has this clock
+	age := time.Duration(sinceBoot.Nano()) - time.Duration(p.began)*tick
+	return age < time.Second
 }
 
 // pidfd refers to one process, even if its PID is reused.
