@@ -98,7 +98,6 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 	playTrials(t, "4s", []trial{
 		{"1", "restart", "asks", "", judge.RuleTwice, ""},
 		{"1", "restart-aof", "asks", "", passes, ""},
-		{"1", "restart-aof", "short-ttl", "", passes, ""},
 		{"1", "eviction", "short-ttl asks", "", showsNothing, "a shorter TTL"},
 		{"1", "eviction", "", isSlow, twoHolders, ""},
 		{"1", "restart-aof", "", `sleep 5; ` + isSlow, passes, ""},
@@ -121,6 +120,15 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "lost-reply", "blocks", "", passes, ""},
 		{"1", "eviction", "blocks", "", twoHolders, ""},
 	})
+}
+
+// The restart must be over within the lease. This lock halves the TTL, so it is given twice that of the other trials.
+func TestALockWithAShorterTTLPassesARestartWithPersistence(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+
+	playTrials(t, "8s", []trial{{"1", "restart-aof", "short-ttl", "", passes, ""}})
 }
 
 // TestClassicBugsAreFound checks the table of bugs in docs/design/chaos.md.
