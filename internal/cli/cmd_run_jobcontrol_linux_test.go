@@ -391,7 +391,7 @@ func TestRun_GoesOnIfTheCommandHandlesAStopSignalBesideASuspendedChild(t *testin
 
 // A child that the command has just forked still has the command's handler, and is about to drop it. If the signal
 // stopped that child, the command would wait for it forever, and keep the lock.
-func TestRun_AStopSignalThatTheCommandHandlesSparesAChildThatIsStarting(t *testing.T) {
+func TestRun_AStopSignalThatTheCommandHandlesLeavesNoStartingChildStopped(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -415,16 +415,28 @@ func TestRun_AStopSignalThatTheCommandHandlesSparesAChildThatIsStarting(t *testi
 	}
 }
 
-// Only its age tells a worker with a handler of its own from a child that is starting.
-func TestRun_AStopSignalThatTheCommandHandlesReachesAForkedWorkerThatHandlesItToo(t *testing.T) {
+// Only its age tells a worker that suspends itself from a starting child that the signal has stopped by mistake.
+func TestRun_AWorkerThatSuspendsItselfOnAStopSignalIsNotResumed(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	worker := "trap 'kill -USR1 $$; exit' TTIN; sleep 1.1; echo $$; while :; do sleep 0.01; done"
-	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap : TTIN; trap 'exit 7' USR1; ("+worker+") & while :; do sleep 0.01; done"))
-	startAndReadPID(t, cmd)
+	worker := "trap 'kill -STOP $BASHPID' TTIN; sleep 1.1; echo $BASHPID; while :; do sleep 0.01; done"
+	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap : TTIN; ("+worker+") & while :; do sleep 0.01; done"))
+	pid, _ := startAndReadPID(t, cmd)
 
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))
-	require.Eventually(t, func() bool { return hasExited(cmd.Process.Pid) }, waitFor, tick)
-	_ = cmd.Wait()
-	require.Equal(t, 7, cmd.ProcessState.ExitCode())
+	require.Eventually(t, func() bool { return isSuspended(pid) }, waitFor, tick)
+	require.Never(t, func() bool { return isAwake(pid) }, 500*time.Millisecond, tick)
+}
+
+// A job that is suspended does not renew its lease, so none of its processes may be resumed.
+func TestRun_AStartingChildStaysSuspendedWithItsCommand(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	worker := "trap : TSTP; echo $BASHPID; while :; do sleep 0.01; done"
+	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap 'trap - TSTP; kill -TSTP $$' TSTP; ("+worker+") & while :; do wait; done"))
+	pid, _ := startAndReadPID(t, cmd)
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTSTP))
+	require.Eventually(t, func() bool { return isSuspended(cmd.Process.Pid) && isSuspended(pid) }, waitFor, tick)
+	require.Never(t, func() bool { return isAwake(pid) }, 500*time.Millisecond, tick)
 }

@@ -32,6 +32,7 @@ type job struct {
 	group          int                    // the command's process group at the last poll
 	signalled      map[int]syscall.Signal // the process groups that are to terminate, each with its signal; 0 if it got none
 	namesElsewhere []string               // the signalled programs that are listed in elsewhere
+	starting       []process              // the processes that got a stop signal for a handler that may not be their own
 
 	childless bool // the last reap found no children
 }
@@ -151,6 +152,10 @@ func (j *job) running(r reach) bool {
 
 // signal sends a signal to the command's process group.
 func (j *job) signal(sig syscall.Signal) {
+	if sig == syscall.SIGSTOP || isStop(sig) {
+		j.starting = nil // this stop is meant for them too, and the lease may not be renewed during it
+	}
+
 	for _, group := range j.groups() {
 		_ = syscall.Kill(-group, sig)
 	}
@@ -184,9 +189,30 @@ func (j *job) suspend(sig syscall.Signal) {
 	}
 
 	for _, p := range j.processes(butDaemons) {
-		hasOwnHandler := p.handles(sig) && (p.pid == j.command || !p.isStarting())
-		if slices.Contains(j.groups(), p.group) && hasOwnHandler {
-			_ = p.signal(sig)
+		if !slices.Contains(j.groups(), p.group) || !p.handles(sig) {
+			continue
+		}
+
+		if p.pid != j.command && p.isStarting() {
+			j.starting = append(j.starting, p)
+		}
+		_ = p.signal(sig)
+	}
+}
+
+// resumeStarting resumes the processes that suspend has stopped by mistake, since their handler was only their parent's.
+// It forgets those that are no longer starting.
+func (j *job) resumeStarting() {
+	listed := j.starting
+	j.starting = nil
+
+	for _, p := range listed {
+		// The age is read first, so that a stop at the last moment is still seen.
+		if p.isStarting() {
+			j.starting = append(j.starting, p)
+		}
+		if current, _ := processOf(p.pid); current.stopped && current.began == p.began {
+			_ = current.signal(syscall.SIGCONT)
 		}
 	}
 }

@@ -167,6 +167,9 @@ func (w *watchdog) watch() bool {
 			return true
 		}
 
+		// This follows the step, which has killed a job whose lease is over.
+		w.job.resumeStarting()
+
 		// A command that creates a process group needs the terminal moved there, and no event reports that. It usually
 		// happens early, so the polls begin at a millisecond, and their interval doubles.
 		if w.tty >= 0 {
