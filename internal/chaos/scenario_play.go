@@ -135,12 +135,18 @@ func (s *scenarioPlay) completeResult(out *Result, ending error) {
 	}
 }
 
+// noteClue notes what helps to find a bug. Unlike a note of what was left untested, it also stands beside a violation.
+func (s *scenarioPlay) noteClue(clue string) {
+	s.note = clue
+	s.clue = clue
+}
+
 // raceWindow is less than any script takes from the start of a hold to its fault.
 const raceWindow = 100 * time.Millisecond
 
 // explain says what has led to a violation.
 func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
-	out.Reason = s.note
+	out.Reason = s.clue
 	out.cause = s.causeOf(v.At)
 	if isOfProgress(v.Rule) { // a lost key cannot explain a lock that stays closed
 		out.cause = Bug

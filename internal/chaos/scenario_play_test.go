@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -77,6 +78,26 @@ func TestAPlayThatPassesIsRepeatedOnlyIfItsEndingWasLate(t *testing.T) {
 
 		require.Equal(t, Clean, out.Verdict)
 		require.Equal(t, isLate, out.mayRepeat)
+	}
+}
+
+// How far a script gets before it sees a violation is chance, so its notes of that must not reach the row.
+func TestOnlyAPassSaysWhatWasLeftUntested(t *testing.T) {
+	const clue = "stopped at a request"
+	const untested = "its release was not checked"
+
+	for verdict, want := range map[Verdict]string{Clean: clue + "; " + untested, Violated: clue} {
+		s := &scenarioPlay{r: &run{c: Config{scenario: &scenario{name: withoutFault}}}}
+		s.noteClue(clue)
+		s.addNote(untested)
+
+		out := Result{Verdict: verdict}
+		if verdict == Violated {
+			out.Judged.Violations = []judge.Violation{{Rule: judge.RuleFence}}
+		}
+		s.completeResult(&out, nil)
+
+		require.Equal(t, want, out.Reason)
 	}
 }
 

@@ -50,7 +50,7 @@ func (s *scenarioPlay) watchRelease(ctx context.Context, since time.Duration) er
 	case isRefused:
 		return s.deleteRefusedKeys(ctx, keys)
 	case keptAfter == s.target.Lines:
-		s.note = "the lock's key outlasted its hold; unless that is on purpose, the release frees nothing"
+		s.noteClue("the lock's key outlasted its hold; unless that is on purpose, the release frees nothing")
 	}
 	return nil
 }

@@ -48,7 +48,8 @@ type scenarioPlay struct {
 	hasAddedWaiter bool
 
 	violations []judge.Violation // the violations that the order of the lines does not show
-	note       string            // for the row, unless the attempt shows nothing
+	note       string            // for the row of a pass, which also says what was left untested
+	clue       string            // for the row of a violation
 }
 
 func (s *scenarioPlay) now() time.Duration { return s.r.clock.Now() }

@@ -64,9 +64,9 @@ var errNoRival = missedByChance("no other client asked for the lock within half 
 
 // failRequest lets the request of a place fail for one and a half TTLs.
 func (s *scenarioPlay) failRequest(ctx context.Context, i interruption, _ fault.Fault) error {
-	s.note = fmt.Sprintf("%s, %s on one server", i.place, ways[i.failure.way].says)
+	s.noteClue(fmt.Sprintf("%s, %s on one server", i.place, ways[i.failure.way].says))
 	if i.failure.isOnAll {
-		s.note = fmt.Sprintf("%s, %s", i.place, ways[i.failure.way].says)
+		s.noteClue(fmt.Sprintf("%s, %s", i.place, ways[i.failure.way].says))
 	}
 	if err := s.loadScripts(ctx, i.solo.plan.Scripts); err != nil {
 		return missedByChance("the program's scripts could not be loaded: %v", err)

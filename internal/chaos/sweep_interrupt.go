@@ -76,7 +76,7 @@ func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f fault.Fa
 		return err
 	}
 
-	s.note = fmt.Sprintf("stopped %s, and %s", i.place, i.fate)
+	s.noteClue(fmt.Sprintf("stopped %s, and %s", i.place, i.fate))
 	if i.fate == dies {
 		return s.killSweptClient(ctx, lift)
 	}
