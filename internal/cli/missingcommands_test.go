@@ -182,19 +182,25 @@ func (h *hardened) playLongJobAndWaiter(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
 	started, mayEnd := filepath.Join(dir, "started"), filepath.Join(dir, "may-end")
-	long := h.startJob(t, "sh", "-c", `touch "$0"; until [ -e "$1" ]; do sleep 0.2; done; echo ran`, started, mayEnd)
+	long, _ := h.startJob(t, "sh", "-c", `touch "$0"; until [ -e "$1" ]; do sleep 0.2; done; echo ran`, started, mayEnd)
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(started)
 		return err == nil || len(long) > 0
 	}, time.Minute, tick)
 
-	waiter := h.startJob(t, "echo", "ran")
+	waiter, waiterErrs := h.startJob(t, "echo", "ran")
 	left := time.Hour
 	require.Eventually(t, func() bool {
 		before := left
 		left = h.admin.PTTL(t.Context(), "lock:job").Val()
 		return left > before || len(long) > 0
 	}, time.Minute, 100*time.Millisecond)
+
+	// Only a caller that has waited needs EXISTS, and one that starts slowly would miss the hold. Without some other
+	// commands, a waiter cannot read the lock for its notice.
+	if h.command == "exists" {
+		require.Eventually(t, func() bool { return strings.Contains(waiterErrs(), `waiting for "job"`) }, time.Minute, tick)
+	}
 	require.NoError(t, os.WriteFile(mayEnd, nil, 0o600))
 
 	holderSucceeded := h.requireOutcome(t, <-long)
@@ -203,20 +209,29 @@ func (h *hardened) playLongJobAndWaiter(t *testing.T) {
 }
 
 // startJob runs a command under the lock "job" in the background. The channel has a buffer, so len shows whether it has ended.
-func (h *hardened) startJob(t *testing.T, command ...string) <-chan said {
+// errs returns its error output so far.
+func (h *hardened) startJob(t *testing.T, command ...string) (end <-chan said, errs func() string) {
 	t.Helper()
-	cmd := process(t, h.env, append([]string{"run", "job", "--wait", "1m", "--exit-held", "0", "--"}, command...)...)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	errFile, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = errFile.Close() })
+	errs = func() string {
+		text, _ := os.ReadFile(errFile.Name()) // it is gone only after the test
+		return string(text)
+	}
+
+	cmd := process(t, h.env, append([]string{"run", "job", "--wait", "1m", "--"}, command...)...)
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, errFile
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 
 	ended := make(chan said, 1)
 	go func() {
 		_ = cmd.Wait() // the exit code says the same
-		ended <- said{cmd.ProcessState.ExitCode(), out.String(), errs.String()}
+		ended <- said{cmd.ProcessState.ExitCode(), out.String(), errs()}
 	}()
-	return ended
+	return ended, errs
 }
 
 // requireCheck requires that check agrees with what the jobs have met.
