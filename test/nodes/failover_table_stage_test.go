@@ -143,6 +143,9 @@ func stageSentinel(t *testing.T, event tableEvent) tableStage {
 		tellServer(t, s, "sentinel debug info-period 10000 publish-period 2000 ask-period 1000")
 	}
 
+	require.NoError(t, g.Settled(t.Context()))
+	require.Equal(t, network.Addr(), g.Master.Known(), "the events must hit the master")
+
 	url := "redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/main"
 	return tableStage{url, url, func() {
 		switch event {

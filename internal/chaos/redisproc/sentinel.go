@@ -22,6 +22,10 @@ type Group struct {
 // downAfter is how long a server may be silent before a sentinel takes it for down.
 const downAfter = 500 * time.Millisecond
 
+// downAfterInStart stands for downAfter until a group has formed, which takes a busy machine seconds. A failover in that
+// time would make a replica the master, and a fault that is aimed at the first server would miss it.
+const downAfterInStart = Patience
+
 // StartGroup starts a master with replicas, and sentinels of which a majority has
 // to agree, and waits until all know each other. The sentinels poll more often than by default. args are extra
 // arguments of the master and the replicas.
@@ -63,7 +67,7 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	for range sentinels {
 		s, err := Start(ctx, Options{Sentinel: fmt.Sprintf("sentinel monitor %s %s %s %d\n"+
 			"sentinel down-after-milliseconds %s %d\nsentinel failover-timeout %s 2000\n",
-			name, host, port, sentinels/2+1, name, downAfter.Milliseconds(), name)})
+			name, host, port, sentinels/2+1, name, downAfterInStart.Milliseconds(), name)})
 		if err != nil {
 			return fail(err)
 		}
@@ -79,6 +83,9 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	}
 
 	if err := g.Settled(ctx); err != nil {
+		return fail(err)
+	}
+	if err := g.setDownAfter(ctx, downAfter); err != nil {
 		return fail(err)
 	}
 	return g, nil

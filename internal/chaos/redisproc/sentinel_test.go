@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -56,4 +57,37 @@ func TestGroupBehindProxies(t *testing.T) {
 	proxies[1].Heal()
 	require.NoError(t, g.Settled(t.Context()))
 	require.Same(t, old, g.Master)
+}
+
+func TestGroupKeepsAMasterThatIsSilentDuringTheStart(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+
+	var master *faultproxy.Proxy
+	front := func(server string) (addr string, err error) {
+		if master != nil {
+			return server, nil
+		}
+		master, err = faultproxy.New(server)
+		if err != nil {
+			return "", err
+		}
+		t.Cleanup(master.Close)
+
+		// By then the sentinels know each other, and could fail over. The silence leaves time for split elections.
+		silence := time.AfterFunc(3*time.Second, func() { master.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}) })
+		heal := time.AfterFunc(15*time.Second, master.Heal)
+		t.Cleanup(func() {
+			silence.Stop()
+			heal.Stop()
+		})
+		return master.Addr(), nil
+	}
+
+	// The start waits for the replicas, so their late sync makes it outlast the silence.
+	g, err := StartGroupBehind(t.Context(), "main", 1, 3, front, "--repl-diskless-sync-delay", "16")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, g.Close()) }()
+
+	require.Equal(t, master.Addr(), g.Master.Known())
 }
