@@ -134,16 +134,29 @@ var tablePlaces = make(chan struct{}, 12)
 func startRows(t *testing.T, prefix string, rows []tableRow, programs map[string]string) *sync.WaitGroup {
 	playing := new(sync.WaitGroup)
 	for _, row := range rows {
-		startInPlace(t, playing, prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
+		// Each version has processes of its own. If they starve each other, none gets an answer within its node timeout.
+		startInPlaces(t, playing, len(programs), prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
 	}
 	return playing
 }
 
 // startInPlace waits for one of tablePlaces, and starts a subtest there.
 func startInPlace(t *testing.T, playing *sync.WaitGroup, name string, play func(*testing.T)) {
-	tablePlaces <- struct{}{}
+	startInPlaces(t, playing, 1, name, play)
+}
+
+// startInPlaces is startInPlace for a subtest that takes n places.
+func startInPlaces(t *testing.T, playing *sync.WaitGroup, n int, name string, play func(*testing.T)) {
+	for range n {
+		tablePlaces <- struct{}{}
+	}
+
 	playing.Go(func() {
-		defer func() { <-tablePlaces }()
+		defer func() {
+			for range n {
+				<-tablePlaces
+			}
+		}()
 		t.Run(name, play)
 	})
 }
