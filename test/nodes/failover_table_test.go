@@ -145,7 +145,8 @@ func startInPlace(t *testing.T, playing *sync.WaitGroup, name string, play func(
 	startInPlaces(t, playing, 1, name, play)
 }
 
-// startInPlaces is startInPlace for a subtest that takes n places.
+// startInPlaces is startInPlace for a subtest that takes n places. It takes them one by one, so only a few goroutines
+// may ask for several at once.
 func startInPlaces(t *testing.T, playing *sync.WaitGroup, n int, name string, play func(*testing.T)) {
 	for range n {
 		tablePlaces <- struct{}{}
