@@ -166,15 +166,6 @@ func (s *Sharded) Inspect(ctx context.Context, name string) (Status, error) {
 	return l.Inspect(ctx, name)
 }
 
-// LastRun returns the run that has used up the period, from the group of name, as [Locker.LastRun] does.
-func (s *Sharded) LastRun(ctx context.Context, name string) (*Run, error) {
-	l, err := s.Group(name)
-	if err != nil {
-		return nil, err
-	}
-	return l.LastRun(ctx, name)
-}
-
 // Job returns the last runs of the job on name in its group, as [Locker.Job] does.
 func (s *Sharded) Job(ctx context.Context, name string) (JobStatus, error) {
 	l, err := s.Group(name)

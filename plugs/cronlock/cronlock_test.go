@@ -70,9 +70,9 @@ func TestOneReplicaPerTick(t *testing.T) {
 				minutely, err := cron.ParseStandard("* * * * *")
 				require.NoError(t, err)
 				for i := range 3 {
-					wrap := cronlock.Wrapper(nodes.NewLocker(t), "job", spread, cron.DiscardLogger)
+					job := cronlock.Job(nodes.NewLocker(t), "job", spread, cron.DiscardLogger, func(context.Context) error { runs.Add(1); return nil })
 					c := cron.New()
-					c.Schedule(late{minutely, time.Duration(i) * 2 * time.Second}, cron.NewChain(wrap).Then(cron.FuncJob(func() { runs.Add(1) })))
+					c.Schedule(late{minutely, time.Duration(i) * 2 * time.Second}, job)
 					c.Start()
 					defer c.Stop()
 				}

@@ -71,7 +71,7 @@ var table = []row{
 	{"redlocktest.Node.SkewClock", least, most, false, skew},
 
 	{"httplock.NewMemory httplock.NewMemoryWithLimits", least, most, false, memory},
-	{"cronlock.Job cronlock.Wrapper", 0, ttl, false, cronSpread},
+	{"cronlock.Job", 0, ttl, false, cronSpread},
 	{"gocronlock.NewLocker", 0, ttl, false, func(w world, d time.Duration) error {
 		return errorOf(gocronlock.NewLocker(w.l, d).Lock(w.Context(), "x"))
 	}},
@@ -367,9 +367,5 @@ func (l *cronLog) Error(err error, _ string, _ ...any) { l.err = errors.Join(l.e
 func cronSpread(w world, d time.Duration) error {
 	log := &cronLog{Logger: cron.DiscardLogger}
 	cronlock.Job(w.l, "alone", d, log, nothing).Run()
-	wrap := cronlock.Wrapper(w.l, "shared", d, log)
-	for _, job := range []cron.Job{wrap(cron.FuncJob(func() {})), wrap(cron.FuncJob(func() {}))} {
-		job.Run()
-	}
 	return log.err
 }

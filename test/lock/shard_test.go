@@ -296,9 +296,6 @@ func TestShard_FindsAJobAndAHolderInTheirGroup(t *testing.T) {
 		for i := range 9 { // enough names to reach every group
 			name := fmt.Sprint("job", i)
 			require.NoError(t, s.Do(ctx, name, nothing, redlock.WithOncePer(time.Hour)))
-			run, err := s.LastRun(ctx, name)
-			require.NoError(t, err)
-			require.NotNil(t, run)
 			job, err := s.Job(ctx, name)
 			require.NoError(t, err)
 			require.Len(t, job.Runs, 1)
