@@ -12,7 +12,7 @@ import (
 
 // aclCmd prints the ACL rules that the lock needs.
 type aclCmd struct {
-	ServerVersion string `help:"The servers' version, such as 7.0 or 'valkey 9.1'. By default the rules work on every version from 6.2 on. For Valkey 9.0 and Redis 8.4 or later they allow one more command, which makes a release cheaper but is not required." placeholder:"V"`
+	ServerVersion string `help:"The servers' version, such as 7.0 or 'valkey 9.1'. By default the rules work on every version from 6.2 on." placeholder:"V"`
 	User          string `help:"The name of the Redis user." default:"redlock" placeholder:"redlock"`
 	DB            int    `help:"The database that holds the lock's keys." default:"0" placeholder:"0" name:"db"`
 	Cluster       bool   `help:"Print the rules for the members of a Redis Cluster." xor:"kind"`

@@ -250,8 +250,8 @@ func (h *hardened) requireCheck(t *testing.T) {
 	require.Equal(t, exitOK, r.code, r.out)
 	require.True(t, report.Verdict.Granted, r.out)
 
-	// These are only for the clients of earlier releases, or for the name of a connection.
-	if !slices.Contains([]string{"ping", "script", "script|load", "client|setname"}, h.command) {
+	// A connection works without its name.
+	if h.command != "client|setname" {
 		h.requireNamed(t, r.out)
 	}
 }

@@ -94,7 +94,6 @@ func TestPrintedPermissionsSuffice_OnEachVersion(t *testing.T) {
 
 	require.Empty(t, a.Refused(t))
 	used := a.Used(t)
-	used["ping"], used["script|load"] = true, true // by clients of earlier versions
 	for word := range strings.FieldsSeq(a.Rules) {
 		if name, ok := strings.CutPrefix(word, "+"); ok {
 			require.True(t, used[name], "%s is allowed, and nothing used it", name)
@@ -181,6 +180,7 @@ func TestACLRefusesAnythingMore(t *testing.T) {
 		"rename lock:x lock:y", "incr lock:x", "append lock:x y", "unlink lock:x", "persist lock:x", "getdel lock:x", "dump lock:x", "select 1", "swapdb 0 1",
 		"client list", "client pause 1", "client no-evict on", "script flush", "script kill", "function list", "replicaof no one", "failover", "wait 0 0",
 		"publish other hi", "subscribe other", "psubscribe *", "monitor", "sync", "slowlog get", "module list", "save", "bgsave", "randomkey", "dbsize", "multi",
+		"ping", "script load return",
 	} {
 		var args []any
 		for word := range strings.FieldsSeq(cmd) {
@@ -209,7 +209,7 @@ func TestAMissingPermissionIsNamed_OnEachVersion(t *testing.T) {
 
 	for word := range strings.FieldsSeq(a.Rules) {
 		name, ok := strings.CutPrefix(word, "+")
-		if !ok || name == "ping" || name == "client|setname" || name == "script|load" || name == "delex" { // only the server's log misses these
+		if !ok || name == "client|setname" { // only the server's log misses the name
 			continue
 		}
 		a.Allow(t, strings.Replace(a.Rules+" ", " "+word+" ", " ", 1))

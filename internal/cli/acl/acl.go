@@ -21,8 +21,7 @@ type Need struct {
 // and nothing else. The rules depend on the version, since a server rejects the whole line if it does not know one
 // subcommand or kind of rule.
 func Rules(n Need) (string, error) {
-	version, valkey := strings.CutPrefix(n.Version, "valkey")
-	major, minor, err := parse(strings.TrimLeft(version, " -"))
+	major, minor, err := parse(strings.TrimLeft(strings.TrimPrefix(n.Version, "valkey"), " -"))
 	switch {
 	case err != nil:
 		return "", err
@@ -37,7 +36,6 @@ func Rules(n Need) (string, error) {
 	}
 
 	b.WriteString(" -@all " + diag.CommandRules)
-	b.WriteString(compareAndDeleteRule(valkey, major, minor))
 	if n.DB != 0 {
 		b.WriteString(" +select")
 	}
@@ -50,18 +48,6 @@ func Rules(n Need) (string, error) {
 		b.WriteString(" " + diag.ClusterRule)
 	}
 	return b.String(), nil
-}
-
-// compareAndDeleteRule returns the rule for the server's compare-and-delete command, if it has one. Older clients,
-// which may share the user, release with it.
-func compareAndDeleteRule(valkey bool, major, minor int) string {
-	switch {
-	case valkey && major >= 9:
-		return " +delifeq"
-	case !valkey && major == 8 && minor >= 4: // a bare 9.0 may be a Valkey version
-		return " +delex"
-	}
-	return ""
 }
 
 // Sentinel holds the rules for the lock's user on sentinels that have ACLs.

@@ -16,24 +16,18 @@ func TestRules(t *testing.T) {
 		"6.2":    {true, true},
 		"7.0.15": {true, false},
 		"8":      {true, false},
+
+		"valkey 9.0":   {true, false},
+		"valkey-9.1.2": {true, false},
 	} {
 		rules, err := Rules(Need{Version: version, Prefix: "lock:"})
 		require.NoError(t, err, version)
 		require.Equal(t, want.channels, strings.Contains(rules, "resetchannels &redlock:wake:*"), version)
 		require.Equal(t, want.hello, strings.Contains(rules, " +hello"), version)
 		require.Contains(t, rules, "resetkeys ~lock:* ~redlock:?:lock:* ~redlock:seal:lock: ~redlock:quarantine:lock: ")
-		require.Contains(t, rules, " -@all +ping")
+		require.Contains(t, rules, " -@all +time")
 		require.NotContains(t, rules, "+@")
 		require.NotContains(t, rules, "+select")
-	}
-
-	for version, want := range map[string]string{
-		"": "", "8.2.1": "", "8.4": " +delex", "9.1": "", "valkey 8.1.1": "", "valkey 9.0": " +delifeq", "valkey-9.1.2": " +delifeq",
-	} {
-		rules, err := Rules(Need{Version: version})
-		require.NoError(t, err, version)
-		_, last, _ := strings.Cut(rules, " +scan")
-		require.Equal(t, want, last, version)
 	}
 
 	rules, err := Rules(Need{Prefix: `a*"b `, DB: 2, Cluster: true})

@@ -11,11 +11,10 @@ import (
 
 // This file has the ACL rules that the lock needs, and finds those that a refused user lacks.
 
-// The rules for a server. A script runs with its caller's permissions. PING and SCRIPT LOAD are for clients of earlier
-// versions, which may share the user.
+// The rules for a server. A script runs with its caller's permissions.
 const (
-	CommandRules = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // checking and killing connections
-		" +eval +evalsha +script|load " + dataRules +
+	CommandRules = "+time +info +client|setname +client|id +client|info +client|kill" + // checking and killing connections
+		" +eval +evalsha " + dataRules +
 		" +subscribe" + // wake-ups
 		" +scan" // listing the prefix's keys and the seals
 	ClusterRule = "+cluster|nodes"
@@ -26,7 +25,7 @@ const (
 	scriptRules = "+time " + dataRules
 )
 
-// The rules for a sentinel.
+// The rules for a sentinel. PING is for a failover client of go-redis, which checks its subscription with it.
 const (
 	SentinelCommandRules = "+ping +client|setname +subscribe" +
 		" +sentinel|myid +sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels +sentinel|masters +sentinel|replicas"

@@ -32,7 +32,7 @@ func lackOf(command string, inCacheMode bool) lack {
 	case "PUBLISH":
 		return lack{Warning, false, "waiters are not woken and have to poll"}
 	case "ZPOPMIN":
-		return lack{Warning, false, "the waiters of older clients are not woken and have to poll"}
+		return lack{Warning, false, "clients with different lists of nodes may go unnoticed"} // lists.lua drops the oldest list with it
 	case "ZADD", "ZREM", "ZSCORE", "ZRANGEBYSCORE":
 		if inCacheMode { // the ledger is a sorted set
 			return noLocks
