@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/metrics"
 )
 
 // scope is the instrumentation scope.
@@ -145,24 +146,24 @@ func (o *observer) instruments(m metric.Meter) error {
 // named are attributes, and the class of the name where that is wanted.
 func (o *observer) named(name string, with ...attribute.KeyValue) metric.MeasurementOption {
 	if o.class != nil {
-		with = append(with, nameKey.String(asText(o.class(name))))
+		with = append(with, nameKey.String(metrics.AsText(o.class(name))))
 	}
 	return metric.WithAttributes(with...)
 }
 
 func (o *observer) started(ctx context.Context, name string) context.Context {
 	ctx, _ = o.tracer.Start( //nolint:spancheck // acquired ends it
-		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(asText(name))))
+		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(metrics.AsText(name))))
 	return ctx
 }
 
 func (o *observer) acquired(ctx context.Context, e redlock.AcquireEvent) {
-	result := outcome(e.Err, "acquired")
+	result := metrics.Outcome(e.Err, "acquired")
 	with := o.named(e.Name, outcomeKey.String(result), sharedKey.Bool(e.Shared))
 	o.wait.Record(ctx, e.Waited.Seconds(), with)
 	o.attempts.Record(ctx, int64(e.Attempts), with)
-	if result == cancelled {
-		o.cancelled.Add(ctx, 1, o.named(e.Name, reasonKey.String(obstacle(e.Err))))
+	if result == metrics.Cancelled {
+		o.cancelled.Add(ctx, 1, o.named(e.Name, reasonKey.String(metrics.Obstacle(e.Err))))
 	}
 
 	span := trace.SpanFromContext(ctx)
@@ -179,8 +180,8 @@ func (o *observer) acquired(ctx context.Context, e redlock.AcquireEvent) {
 }
 
 func (o *observer) released(ctx context.Context, e redlock.ReleaseEvent) {
-	result := outcome(e.Err, "released")
-	with := o.named(first(e.Names), outcomeKey.String(result))
+	result := metrics.Outcome(e.Err, "released")
+	with := o.named(metrics.First(e.Names), outcomeKey.String(result))
 	o.held.Record(ctx, e.Held.Seconds(), with)
 	o.left.Record(ctx, max(e.Left, 0).Seconds(), with)
 
@@ -190,22 +191,22 @@ func (o *observer) released(ctx context.Context, e redlock.ReleaseEvent) {
 func (o *observer) renewed(e redlock.RenewEvent) {
 	ctx := context.Background()
 	o.drops(ctx, e.Dropped)
-	o.renewal.Record(ctx, e.Took.Seconds(), metric.WithAttributes(outcomeKey.String(outcome(e.Err, "renewed"))))
+	o.renewal.Record(ctx, e.Took.Seconds(), metric.WithAttributes(outcomeKey.String(metrics.Outcome(e.Err, "renewed"))))
 }
 
 func (o *observer) lost(e redlock.LostEvent) {
 	ctx := context.Background()
 	o.drops(ctx, e.Dropped)
-	o.losses.Add(ctx, 1, o.named(first(e.Names), reasonKey.String(reason(e.Err))))
+	o.losses.Add(ctx, 1, o.named(metrics.First(e.Names), reasonKey.String(metrics.Reason(e.Err))))
 }
 
 func (o *observer) node(name string, d int64) {
-	o.down.Add(context.Background(), d, metric.WithAttributes(nodeKey.String(valid(name))))
+	o.down.Add(context.Background(), d, metric.WithAttributes(nodeKey.String(metrics.Valid(name))))
 }
 
 func (o *observer) others(e redlock.OtherServersEvent) {
 	for _, name := range e.Nodes {
-		o.other.Add(context.Background(), 1, metric.WithAttributes(nodeKey.String(valid(name))))
+		o.other.Add(context.Background(), 1, metric.WithAttributes(nodeKey.String(metrics.Valid(name))))
 	}
 }
 
@@ -219,14 +220,16 @@ func (o *observer) drops(ctx context.Context, n int) {
 func allNames(names []string) attribute.KeyValue {
 	values := make([]string, len(names))
 	for i, name := range names {
-		values[i] = asText(name)
+		values[i] = metrics.AsText(name)
 	}
 	return namesKey.StringSlice(values)
 }
 
-func first(names []string) string {
-	if len(names) == 0 {
-		return ""
-	}
-	return names[0]
+// isFailure reports whether an acquire failed. A lock that another caller holds, however the wait for it ended, and a job
+// that had its run are the lock at work: every replica but one gets these answers. Nor does a wait fail that a
+// shutdown ends, as it does for each follower of an election.
+func isFailure(err error) bool {
+	held := errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrQueueFull)
+	expected := held || errors.Is(err, redlock.ErrDone) || errors.Is(err, redlock.ErrClosed)
+	return err != nil && !expected
 }

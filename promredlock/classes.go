@@ -1,6 +1,10 @@
 package promredlock
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/redlock-go/redlock/internal/metrics"
+)
 
 // maxClasses limits the values of the label redlock_name. A class has about a hundred series, and client_golang keeps
 // each for the life of the process.
@@ -27,22 +31,15 @@ func (c *classes) values(name string, others ...string) []string {
 	if c.of == nil {
 		return others
 	}
-	return append(others, c.admit(asText(c.of(name))))
+	return append(others, c.admit(metrics.AsText(c.of(name))))
 }
 
-// classify returns the class of a name, or "other" if the user's function panics. The Locker recovers and logs that panic
-// in a hook, but during a scrape it would end the process.
-func (c *classes) classify(name string) (class string) {
+// admitting returns the user's function with the limit of admit, or nil without classes.
+func (c *classes) admitting() func(name string) string {
 	if c.of == nil {
-		return ""
+		return nil
 	}
-
-	defer func() {
-		if recover() != nil {
-			class = "other"
-		}
-	}()
-	return c.admit(asText(c.of(name)))
+	return func(name string) string { return c.admit(metrics.AsText(c.of(name))) }
 }
 
 // admit returns class, or "other" for a new class beyond the limit.
@@ -54,12 +51,4 @@ func (c *classes) admit(class string) string {
 	}
 	c.seen[class] = true
 	return class
-}
-
-// first returns the name that a lease counts under.
-func first(names []string) string {
-	if len(names) == 0 {
-		return ""
-	}
-	return names[0]
 }

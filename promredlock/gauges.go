@@ -2,13 +2,12 @@ package promredlock
 
 import (
 	"context"
-	"errors"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/metrics"
 )
 
 // gauges is the Collector of the metrics that Lockers are asked for at each scrape.
@@ -59,59 +58,19 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 
-	all, nodes := standing(context.Background(), lockers) // Health has a time limit of its own
+	all, nodes := metrics.Standing(context.Background(), lockers) // Health has a time limit of its own
 	ch <- prometheus.MustNewConstMetric(g.leases, prometheus.GaugeValue, float64(all.Leases))
 	ch <- prometheus.MustNewConstMetric(g.waiting, prometheus.GaugeValue, float64(all.Waiting))
 	for name, vote := range nodes {
-		ch <- prometheus.MustNewConstMetric(g.votes, prometheus.GaugeValue, vote, name)
+		ch <- prometheus.MustNewConstMetric(g.votes, prometheus.GaugeValue, float64(vote), name)
 	}
 
 	g.collectBlocked(ch, lockers)
 }
 
-// standing asks all Lockers at once. A node votes if it does for each Locker that is open: a closed one says nothing
-// about its nodes, and must not raise the alert for a lost quorum.
-func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Health, nodes map[string]float64) {
-	health := make([]redlock.Health, len(lockers))
-	var wg sync.WaitGroup
-	for i, l := range lockers {
-		wg.Go(func() { health[i] = l.Health(ctx) })
-	}
-	wg.Wait()
-
-	nodes = make(map[string]float64)
-	for _, h := range health {
-		all.Leases += h.Leases
-		all.Waiting += h.Waiting
-
-		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
-			continue
-		}
-
-		for _, n := range h.Nodes {
-			name := valid(n.Node)
-			switch _, seen := nodes[name]; {
-			case n.Err != nil:
-				nodes[name] = 0
-			case !seen:
-				nodes[name] = 1
-			}
-		}
-	}
-	return all, nodes
-}
-
 // collectBlocked sends the longest time of [redlock.Locker.Blocked] in each class.
 func (g *gauges) collectBlocked(ch chan<- prometheus.Metric, lockers []*redlock.Locker) {
-	longest := make(map[string]time.Duration)
-	for _, l := range lockers {
-		for name, length := range l.Blocked() {
-			class := g.classes.classify(name)
-			longest[class] = max(longest[class], length)
-		}
-	}
-
-	for class, length := range longest {
+	for class, length := range metrics.LongestBlocked(lockers, g.classes.admitting()) {
 		var with []string
 		if g.classes.of != nil {
 			with = []string{class}

@@ -39,6 +39,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/metrics"
 )
 
 // The labels.
@@ -110,31 +111,31 @@ func NewWithNames(class func(name string) string) *Metrics {
 func (m *Metrics) Hooks() redlock.Hooks {
 	return redlock.Hooks{
 		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
-			result := outcome(e.Err, "acquired")
+			result := metrics.Outcome(e.Err, "acquired")
 			with := m.classes.values(e.Name, result, strconv.FormatBool(e.Shared))
 			m.wait.WithLabelValues(with...).Observe(e.Waited.Seconds())
 			m.attempts.WithLabelValues(with...).Observe(float64(e.Attempts))
 
-			if result == cancelled {
-				m.cancelled.WithLabelValues(m.classes.values(e.Name, obstacle(e.Err))...).Inc()
+			if result == metrics.Cancelled {
+				m.cancelled.WithLabelValues(m.classes.values(e.Name, metrics.Obstacle(e.Err))...).Inc()
 			}
 		},
 		Released: func(_ context.Context, e redlock.ReleaseEvent) {
-			with := m.classes.values(first(e.Names), outcome(e.Err, "released"))
+			with := m.classes.values(metrics.First(e.Names), metrics.Outcome(e.Err, "released"))
 			m.held.WithLabelValues(with...).Observe(e.Held.Seconds())
 			m.left.WithLabelValues(with...).Observe(max(e.Left, 0).Seconds())
 		},
 		Renewed: func(e redlock.RenewEvent) {
 			m.drops(e.Dropped)
-			m.renewal.WithLabelValues(outcome(e.Err, "renewed")).Observe(e.Took.Seconds())
+			m.renewal.WithLabelValues(metrics.Outcome(e.Err, "renewed")).Observe(e.Took.Seconds())
 		},
 		Lost: func(e redlock.LostEvent) {
 			m.drops(e.Dropped)
-			m.losses.WithLabelValues(m.classes.values(first(e.Names), reason(e.Err))...).Inc()
+			m.losses.WithLabelValues(m.classes.values(metrics.First(e.Names), metrics.Reason(e.Err))...).Inc()
 		},
 		OtherServers: func(e redlock.OtherServersEvent) {
 			for _, node := range e.Nodes {
-				m.other.WithLabelValues(valid(node)).Inc()
+				m.other.WithLabelValues(metrics.Valid(node)).Inc()
 			}
 		},
 	}

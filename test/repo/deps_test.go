@@ -159,10 +159,10 @@ func TestDependenciesRejectBadInput(t *testing.T) {
 // Leader election and the resource's side of fencing show that the public API
 // is enough, so they use nothing else.
 func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
-	for _, dir := range []string{"election", "fence", "promredlock"} {
+	for _, dir := range []string{"election", "fence", "promredlock", "internal/metrics"} {
 		root := self + "/" + dir
 		for _, next := range listDeps(t, "linux", root)[root].Imports {
-			if within(next, self+"/internal") {
+			if within(next, self+"/internal") && next != self+"/internal/metrics" {
 				t.Errorf("%s imports %s: it may only use the public API", root, next)
 			}
 		}
@@ -172,7 +172,7 @@ func TestBesideTheRootOnlyThePublicAPI(t *testing.T) {
 // client_golang is in go.mod for promredlock alone. TestDependencies keeps it from the root.
 func TestOnlyPromredlockReachesPrometheus(t *testing.T) {
 	const client = "github.com/prometheus/client_golang/prometheus"
-	for _, dir := range []string{"cmd/redlock", "election", "fence", "redlocktest", "redsync", "plugs/httplock", "promredlock"} {
+	for _, dir := range []string{"cmd/redlock", "election", "fence", "redlocktest", "redsync", "plugs/httplock", "internal/metrics", "promredlock"} {
 		if _, reaches := listDeps(t, "linux", self+"/"+dir)[client]; reaches != (dir == "promredlock") {
 			t.Errorf("%s reaches %s: %t", dir, client, reaches)
 		}

@@ -1,11 +1,7 @@
 package repo_test
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,17 +25,4 @@ func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
 	require.Contains(t, locker, "\nfunc New(")
 	require.Contains(t, locker, "\nfunc FromEnv(")
 	require.Contains(t, goCommand(t, "doc", ".", "Node"), "\nfunc ParseNodes(")
-}
-
-// otelredlock and promredlock use only the public API, so they cannot share this function. Dashboards rely on
-// both reporting the same outcomes.
-func TestMetricsPackagesHaveTheSameOutcomes(t *testing.T) {
-	outcome := func(folder string) string {
-		text, err := os.ReadFile(filepath.Join(folder, "words.go"))
-		require.NoError(t, err)
-		function := regexp.MustCompile(`(?ms)^func outcome\(.*?^}`).FindString(string(text))
-		require.Contains(t, function, `"no_quorum"`, folder)
-		return strings.Join(strings.Fields(regexp.MustCompile(`//.*`).ReplaceAllString(function, "")), " ")
-	}
-	require.Equal(t, outcome("promredlock"), outcome("otelredlock"))
 }

@@ -1,4 +1,6 @@
-package promredlock
+// Package metrics has what promredlock and otelredlock share: the values of their labels, and the readings of their
+// gauges. Both report the same series, so one dashboard fits both. The package imports neither library of metrics.
+package metrics
 
 import (
 	"context"
@@ -9,13 +11,11 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// Module otelredlock has a copy of these label values, and a test there checks that they match.
+// Cancelled is the outcome of a call that its context has ended.
+const Cancelled = "cancelled"
 
-// cancelled is the outcome of a call that its context has ended.
-const cancelled = "cancelled"
-
-// outcome returns the label value for err, or good if err is nil.
-func outcome(err error, good string) string {
+// Outcome returns the label value for err, or good if err is nil.
+func Outcome(err error, good string) string {
 	if err == nil {
 		return good
 	}
@@ -27,8 +27,8 @@ func outcome(err error, good string) string {
 	}{
 		{redlock.ErrQueueFull, "queue_full"}, // which is ErrHeld, too
 		{redlock.ErrClosed, "closed"},
-		{context.Canceled, cancelled}, // beside the last verdict
-		{context.DeadlineExceeded, cancelled},
+		{context.Canceled, Cancelled}, // beside the last verdict
+		{context.DeadlineExceeded, Cancelled},
 		{redlock.ErrLost, "lost"},
 		{redlock.ErrHeld, "held"},
 		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
@@ -42,8 +42,8 @@ func outcome(err error, good string) string {
 	return "other"
 }
 
-// obstacle returns the label value for what a cancelled acquire was waiting for.
-func obstacle(err error) string {
+// Obstacle returns the label value for what a cancelled acquire was waiting for.
+func Obstacle(err error) string {
 	switch {
 	case errors.Is(err, redlock.ErrHeld):
 		return "held"
@@ -59,22 +59,31 @@ var reasons = map[redlock.LostReason]string{
 	redlock.LostNoQuorum: "no_quorum", redlock.LostMaxHold: "max_hold", redlock.LostClosed: "closed",
 }
 
-func reason(err *redlock.LostError) string {
+// Reason returns the label value for why a lease was lost.
+func Reason(err *redlock.LostError) string {
 	if err != nil && reasons[err.Reason] != "" {
 		return reasons[err.Reason]
 	}
 	return "other"
 }
 
-// valid makes UTF-8 of a label's value. client_golang panics at other bytes.
-func valid(value string) string { return strings.ToValidUTF8(value, "?") }
+// Valid makes UTF-8 of a label's value. client_golang panics at other bytes, and the strings of OTLP may have none.
+func Valid(value string) string { return strings.ToValidUTF8(value, "?") }
 
-// asText returns a lock's name or class with ? for invalid UTF-8 and control characters, which package redsync allows.
-func asText(name string) string {
+// AsText returns a lock's name or class with ? for invalid UTF-8 and control characters, which package redsync allows.
+func AsText(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return '?'
 		}
 		return r
-	}, valid(name))
+	}, Valid(name))
+}
+
+// First returns the name that a lease counts under.
+func First(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return names[0]
 }
