@@ -3,6 +3,7 @@ module github.com/redlock-go/redlock
 go 1.25.0
 
 require (
+	github.com/agnivade/levenshtein v1.0.1
 	github.com/alecthomas/kong v1.17.0
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/google/uuid v1.6.0
@@ -11,12 +12,15 @@ require (
 	github.com/netresearch/go-cron v0.14.0
 	github.com/prometheus/client_golang v1.22.0
 	github.com/redis/go-redis/v9 v9.16.0
+	github.com/rivo/uniseg v0.4.2
 	github.com/spf13/cobra v1.9.1
 	github.com/stretchr/testify v1.10.0
+	github.com/xhit/go-str2duration/v2 v2.1.0
 	github.com/yuin/gopher-lua v1.1.2
 	go.uber.org/goleak v1.3.0
 	golang.org/x/sys v0.30.0
 	golang.org/x/term v0.29.0
+	golang.org/x/text v0.21.0
 )
 
 require (

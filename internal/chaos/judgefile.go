@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -19,18 +18,18 @@ import (
 
 // Judge judges what a user has recorded elsewhere: a work log, or a history as [Config.Dir] gets it.
 func Judge(recorded io.Reader) (Result, error) {
-	text, err := decodeRecorded(recorded)
+	text, err := readRecorded(recorded)
 	if err != nil {
 		return Result{}, err
 	}
 
 	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[fault.Kind]int{}}
-	in := bufio.NewReader(lineFeedReader{text})
+	in := strings.NewReader(text)
 	span := worklog.Seconds
 	isSparse := false
 
 	// A history has a JSON object on each line. Anything else is a work log, which has line numbers in place of times.
-	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
+	if strings.HasPrefix(text, `{"`) {
 		h, err := judge.Read(in)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a process that is killed leaves a torn line
 			return Result{}, err
@@ -82,51 +81,24 @@ var utf8Line = regexp.MustCompile(`[^\x00\s][ \t]+[^\x00\s]+[ \t]*([\r\n]|$)|\{"
 // misreadUnits is what UTF-16 makes of a mark, LF or CR in the other byte order or after an odd byte, and of CRLF in UTF-8.
 const misreadUnits = "\ufffe\u0a00\u0d00\u0a0d"
 
-// decodeRecorded returns a log or a history as UTF-8, without the byte order mark at its start.
-func decodeRecorded(recorded io.Reader) (*bufio.Reader, error) {
-	const mark = "\ufeff"
+// lineEnds turns each line end into an LF. A CR before a blank ends no line, but a word that a writer has read from a
+// file with CRLF.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r ", " ", "\r\t", "\t", "\r", "\n")
 
-	in := bufio.NewReader(recorded)
-	start, _ := in.Peek(len(mark)) // the next read meets the error again
-	if !config.IsUTF16(start) {
-		if string(start) == mark {
-			_, _ = in.Discard(len(mark))
-		}
-		return in, nil
-	}
-
-	data, err := io.ReadAll(in)
+// readRecorded returns a log or a history as UTF-8 with LF.
+func readRecorded(recorded io.Reader) (string, error) {
+	data, err := io.ReadAll(recorded)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
+	text := config.Decode(data)
 
 	// Any bytes pass for UTF-16. Lines in another encoding would become a torn last line, or part of the next lock's
 	// name, and their overlaps would be lost.
-	text := config.Decode(data)
-	if utf8Line.Match(data) || strings.ContainsAny(text, misreadUnits) {
-		return nil, errMixedEncodings
-	}
-	return bufio.NewReader(strings.NewReader(text)), nil
-}
-
-// lineFeedReader replaces each CR that no LF follows with an LF. One before a blank stays: it ends a word that a
-// writer has read from a file with CRLF, and not the line.
-type lineFeedReader struct{ in *bufio.Reader }
-
-func (r lineFeedReader) Read(p []byte) (int, error) {
-	n, err := r.in.Read(p)
-	for i, b := range p[:n] {
-		if b != '\r' {
-			continue
-		}
-
-		rest := p[i+1 : n]
-		if len(rest) == 0 {
-			rest, _ = r.in.Peek(1) // the next read meets the error again
-		}
-		if len(rest) == 0 || !bytes.ContainsAny(rest[:1], "\n \t") {
-			p[i] = '\n'
+	if wasConverted := !bytes.HasSuffix(data, text); wasConverted {
+		if utf8Line.Match(data) || bytes.ContainsAny(text, misreadUnits) {
+			return "", errMixedEncodings
 		}
 	}
-	return n, err
+	return lineEnds.Replace(string(text)), nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rivo/uniseg"
+
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -194,17 +196,14 @@ func (a *app) proseWidth() int {
 func wrap(lead, text string, width int) (lines []string) {
 	indent := textWidth(lead)
 	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {
-		end := len(text)
-		room := width - indent
-		for i, r := range text {
-			room -= runeWidth(r)
-			if room < 0 {
-				// The character that does not fit may itself be the space. An index is 0 if nothing was found.
-				afterSpace := strings.LastIndexByte(text[:i+1], ' ') + 1
-				afterComma := strings.LastIndexByte(text[:i], ',') + 1
-				end = cmp.Or(afterSpace, afterComma, i)
-				break
-			}
+		// One character may be wider than the room. The line still takes it, or the text would never end.
+		first, _, _, _ := uniseg.FirstGraphemeClusterInString(text, -1) //nolint:dogsled // only the character is needed
+		end := max(fitting(characters(text), width-indent), len(first))
+		if end < len(text) {
+			// The character that does not fit may itself be the space. An index is 0 if nothing was found.
+			afterSpace := strings.LastIndexByte(text[:end+1], ' ') + 1
+			afterComma := strings.LastIndexByte(text[:end], ',') + 1
+			end = cmp.Or(afterSpace, afterComma, end)
 		}
 
 		lines = append(lines, strings.TrimRight(lead+text[:end], " "))

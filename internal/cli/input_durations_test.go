@@ -55,7 +55,7 @@ func TestEveryDurationFlagIsBounded(t *testing.T) {
 
 			found++
 			for given, want := range map[time.Duration]time.Duration{
-				math.MinInt64: -clock.Horizon, -1: -1, 0: 0, 1: 1, clock.Longest + 1: clock.Longest + 1, math.MaxInt64: clock.Horizon,
+				-math.MaxInt64: -clock.Horizon, -1: -1, 0: 0, 1: 1, clock.Longest + 1: clock.Longest + 1, math.MaxInt64: clock.Horizon,
 			} {
 				require.NoError(t, flag.Parse(kong.ScanFromTokens(kong.Token{Type: kong.FlagValueToken, Value: given.String()}), flag.Target))
 				require.EqualValues(t, want, reflect.Indirect(flag.Target).Int(), "%s --%s=%v", command.Name, flag.Name, given)

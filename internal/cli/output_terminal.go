@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/rivo/uniseg"
 )
 
 // This file sanitizes all output. Names, labels, tokens and errors come from servers and users, so no command prints
@@ -91,60 +95,52 @@ func millis(d time.Duration) *int64 {
 	return pointerTo(d.Round(time.Millisecond).Milliseconds())
 }
 
-// wide has the blocks of characters that take two columns: East Asian scripts and emoji.
-var wide = &unicode.RangeTable{
-	R16: []unicode.Range16{
-		{Lo: 0x1100, Hi: 0x115f, Stride: 1}, {Lo: 0x2e80, Hi: 0xa4cf, Stride: 1}, {Lo: 0xac00, Hi: 0xd7a3, Stride: 1},
-		{Lo: 0xf900, Hi: 0xfaff, Stride: 1}, {Lo: 0xfe30, Hi: 0xfe6f, Stride: 1}, {Lo: 0xff01, Hi: 0xff60, Stride: 1},
-	},
-	R32: []unicode.Range32{
-		{Lo: 0x1f300, Hi: 0x1f64f, Stride: 1}, {Lo: 0x1f680, Hi: 0x1f6ff, Stride: 1}, {Lo: 0x1f900, Hi: 0x1faff, Stride: 1},
-		{Lo: 0x20000, Hi: 0x3fffd, Stride: 1},
-	},
-}
-
-// runeWidth returns the number of terminal columns that r takes.
-func runeWidth(r rune) int {
-	switch {
-	case r < 0x300: // the combining marks begin here, and no earlier character is wide
-		return 1
-	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
-		return 0
-	case unicode.Is(wide, r):
-		return 2
-	}
-	return 1
-}
-
 // textWidth returns the number of terminal columns that an escaped text takes.
-func textWidth(text string) (width int) {
-	for _, r := range text {
-		width += runeWidth(r)
+func textWidth(text string) int { return uniseg.StringWidth(text) }
+
+// characters yields what a terminal shows as one character, such as a letter with its accents or an emoji of several parts.
+func characters(text string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		g := uniseg.NewGraphemes(text)
+		for g.Next() {
+			if !yield(g.Str()) {
+				return
+			}
+		}
 	}
-	return width
+}
+
+// fitting returns the size in bytes of as many of the first characters as fit into width columns.
+func fitting(chars iter.Seq[string], width int) (size int) {
+	for char := range chars {
+		width -= textWidth(char)
+		if width < 0 {
+			break
+		}
+		size += len(char)
+	}
+	return size
 }
 
 // shorten cuts the middle out of an escaped text that is wider than width. It keeps the end, which distinguishes
 // invoice:41 from invoice:42, and holds the command of a label and the cause of an error.
 func shorten(text string, width int) string {
-	most := 4 * width // also limit the characters, since combining marks have no width
-	if textWidth(text) <= width && utf8.RuneCountInString(text) <= most {
+	most := 4 * width // also limit the code points, since combining marks have no width
+	if utf8.RuneCountInString(text) <= most && textWidth(text) <= width {
 		return text
 	}
 
 	// One column is for the ellipsis. The head gets up to half of the others, and the tail gets what is left.
 	runes := []rune(text)
-	head := 0
-	tail := len(runes)
-	left := width - 1
-	for ; head < most/2 && left-runeWidth(runes[head]) >= width/2; head++ {
-		left -= runeWidth(runes[head])
-	}
-	for ; len(runes)-tail < most/2-1 && left >= runeWidth(runes[tail-1]); tail-- {
-		left -= runeWidth(runes[tail-1])
-	}
+	head := string(runes[:min(len(runes), most/2)])
+	head = head[:fitting(characters(head), width-1-width/2)]
 
-	return string(runes[:head]) + "…" + string(runes[tail:])
+	tail := string(runes[max(utf8.RuneCountInString(head), len(runes)-max(0, most/2-1)):])
+	backwards := slices.Collect(characters(tail))
+	slices.Reverse(backwards)
+	tail = tail[len(tail)-fitting(slices.Values(backwards), width-1-textWidth(head)):]
+
+	return head + "…" + tail
 }
 
 // pointerTo returns a pointer to a copy of value, for flags and JSON fields that may be absent.

@@ -51,6 +51,14 @@ func TestShortenCountsColumns(t *testing.T) {
 	require.Less(t, len(shorten(strings.Repeat("\u0301", 1<<20), 10)), 100, "marks without a width")
 }
 
+func TestAnEmojiOfSeveralPartsIsOneCharacter(t *testing.T) {
+	const pilot, flag = "👩\u200d✈\ufe0f", "🇩🇪"
+	require.Equal(t, 6, textWidth(pilot+flag+"✅"))
+	require.Equal(t, pilot+"…"+flag, shorten(pilot+pilot+flag+flag, 6))
+	require.Equal(t, []string{pilot, flag}, wrap("", pilot+flag, 3))
+	require.Equal(t, []string{pilot, flag}, wrap("", pilot+flag, 1), "each is wider than the line")
+}
+
 // requireHarmless fails if a terminal would do more with a text than show it, or if the text is huge.
 func requireHarmless(t *testing.T, text, what string) {
 	t.Helper()

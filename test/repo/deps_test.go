@@ -25,13 +25,17 @@ const (
 )
 
 // direct is what our own code may import, indirect what those modules bring
-// along (the oldest go-redis the first two, go-multierror the third).
+// along (the oldest go-redis the first two, go-multierror the third, and the decoder of x/text the rest).
 var (
 	direct = []string{
 		"github.com/redis/go-redis/v9", "github.com/google/uuid", "github.com/hashicorp/go-multierror", "golang.org/x/sys",
+		"github.com/agnivade/levenshtein", "github.com/xhit/go-str2duration/v2",
+		// Other packages of x/text have large tables.
+		"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform",
 	}
 	indirect = []string{
 		"github.com/cespare/xxhash/v2", "github.com/dgryski/go-rendezvous", "github.com/hashicorp/errwrap",
+		"golang.org/x/text/runes", "golang.org/x/text/internal/utf8internal", "golang.org/x/text/encoding/internal",
 	}
 )
 
@@ -105,6 +109,8 @@ func (g graph) offences(root string) []string {
 	for path, p := range g {
 		switch {
 		case p.Standard, within(path, direct...), within(path, indirect...):
+			continue
+		case path == "golang.org/x/text/encoding": // without the character sets below it
 			continue
 		case !within(path, self):
 			bad = append(bad, "a module that is not on the list: "+g.chain(root, path))

@@ -82,7 +82,7 @@ func (l *Log) add(line string, at time.Duration) error {
 	case len(words) == 0:
 		return nil
 	case !utf8.ValidString(line) || strings.ContainsRune(line, 0):
-		return errors.New("is not UTF-8 text")
+		return errors.New("is not UTF-8 text; let every writer use UTF-8, or convert the file to it")
 	case len(words) < 2 || len(words) > 3:
 		return errors.New("is not LOCK HOLD [FENCING-TOKEN]; write two or three words, and each line with one unbuffered write")
 	}

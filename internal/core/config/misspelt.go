@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // This file finds typos in the names of variables. A misspelt setting would otherwise be ignored without a warning.
@@ -31,7 +33,7 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 		// One typo in three letters is allowed. The prefix does not count, since every name has it.
 		ours := closestName(upper, slices.Sorted(maps.Keys(known)))
 		maxTypos := (len(ours) - len(envPrefix)) / 3
-		if editDistance(upper, ours) <= maxTypos {
+		if levenshtein.ComputeDistance(upper, ours) <= maxTypos {
 			found = append(found, fmt.Sprintf("%s is not read; is it meant for %s?", name, ours))
 		}
 	}
@@ -42,7 +44,7 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 // prefix, because typos are rare in the first letter.
 func closestName(to string, names []string) string {
 	return slices.MinFunc(names, func(a, b string) int {
-		return cmp.Or(editDistance(to, a)-editDistance(to, b), commonPrefixLen(to, b)-commonPrefixLen(to, a))
+		return cmp.Or(levenshtein.ComputeDistance(to, a)-levenshtein.ComputeDistance(to, b), commonPrefixLen(to, b)-commonPrefixLen(to, a))
 	})
 }
 
@@ -52,27 +54,4 @@ func commonPrefixLen(a, b string) (n int) {
 		n++
 	}
 	return n
-}
-
-// editDistance returns the Levenshtein distance between a and b, in bytes.
-func editDistance(a, b string) int {
-	// row[j] is the distance between b[:j] and the part of a that has been read.
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-
-	for i := range len(a) {
-		before := row[0] // the cell above and to the left
-		row[0] = i + 1
-		for j := range len(b) {
-			change := before
-			if a[i] != b[j] {
-				change++
-			}
-			before = row[j+1]
-			row[j+1] = min(change, before+1, row[j]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -75,8 +75,9 @@ func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name
 // parsePassword returns the password in a file, without trailing white space, such as the line break that editors and
 // echo append.
 func parsePassword(texts [][]byte) (string, error) {
-	text, ok := decodeText(texts[0])
-	if !ok {
+	// UTF-16 leaves zeros if it has no byte order mark, and U+FFFD if it is partly written.
+	text := string(Decode(texts[0]))
+	if strings.Contains(text, "\x00") || strings.Contains(text, "\ufffd") {
 		return "", errors.New("is not text; save the password alone, as UTF-8")
 	}
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil

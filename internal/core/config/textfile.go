@@ -1,12 +1,12 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -46,47 +46,10 @@ func unreadableError(err error) error {
 	return fmt.Errorf("cannot be read: %w; name a file that this user may read", err)
 }
 
-// decodeText is [Decode] with a check. ok is false if the data is not text.
-func decodeText(data []byte) (text string, ok bool) {
-	if IsUTF16(data) {
-		return Decode(data), len(data)%2 == 0
-	}
-	return Decode(data), !bytes.ContainsRune(data, 0)
-}
-
-// The byte order marks.
-const (
-	markUTF8    = "\ufeff"
-	markUTF16LE = "\xff\xfe"
-	markUTF16BE = "\xfe\xff"
-)
-
 // Decode returns the text of a file as UTF-8, without the byte order mark at its start. The file has UTF-8, or UTF-16
-// with a mark, as Windows saves it. An odd last byte of UTF-16 is dropped, since package chaos also decodes logs
-// whose writer may have been killed.
-func Decode(data []byte) string {
-	order := utf16Order(data)
-	if order == nil {
-		return string(bytes.TrimPrefix(data, []byte(markUTF8)))
-	}
-
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(units[1:])) // the first unit is the byte order mark
-}
-
-// IsUTF16 reports whether a file starts with a byte order mark of UTF-16.
-func IsUTF16(start []byte) bool { return utf16Order(start) != nil }
-
-// utf16Order returns the byte order that the start of a file announces, or nil if it has no mark of UTF-16.
-func utf16Order(start []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(start, []byte(markUTF16LE)):
-		return binary.LittleEndian
-	case bytes.HasPrefix(start, []byte(markUTF16BE)):
-		return binary.BigEndian
-	}
-	return nil
+// with a mark, as Windows saves it. Invalid UTF-16 becomes U+FFFD. Other bytes stay as they are, since a password need
+// not be UTF-8.
+func Decode(data []byte) []byte {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // neither decoder fails on any input
+	return text
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
+	"errors"
 	"io/fs"
 	"os"
 	"slices"
@@ -59,22 +60,53 @@ func TestAllFilesAreReadAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestABundleMayMixEncodings(t *testing.T) {
+// No certificate of a joined file is left out silently.
+func TestABundleThatMixesEncodingsIsRefused(t *testing.T) {
 	t.Chdir(t.TempDir())
-	cert, _ := selfSigned(t)
+	cert, key := selfSigned(t)
 	other, _ := selfSigned(t)
+	save(t, "key", key)
 	both := x509.NewCertPool()
 	both.AppendCertsFromPEM(slices.Concat(cert, other))
 
 	for first, encodeFirst := range encodings {
 		for second, encodeSecond := range encodings {
-			save(t, "ca", slices.Concat(encodeFirst("# Fő 上\n"+string(cert)), encodeSecond(string(other))))
+			t.Run(first+", then "+second, func(t *testing.T) {
+				save(t, "joined", slices.Concat(encodeFirst("# Fő 上\n"+string(cert)), encodeSecond(string(other))))
 
-			a, err := config.Parse("rediss://h?ca_file=ca")
-			require.NoError(t, err)
-			require.True(t, both.Equal(a.Server.TLSConfig.RootCAs), "%s, then %s", first, second)
+				a, err := config.Parse("rediss://h?ca_file=joined")
+				_, pairErr := config.Parse("rediss://h?cert_file=joined&key_file=key")
+
+				bothUTF8 := strings.HasPrefix(first, "UTF-8") && strings.HasPrefix(second, "UTF-8")
+				if first == second || bothUTF8 {
+					require.NoError(t, errors.Join(err, pairErr))
+					require.True(t, both.Equal(a.Server.TLSConfig.RootCAs))
+				} else {
+					require.ErrorContains(t, err, "save each of its parts as UTF-8")
+					require.ErrorContains(t, pairErr, "save each of its parts as UTF-8")
+				}
+			})
 		}
 	}
+}
+
+func TestAKeyInUTF16WithoutAMarkIsRefused(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cert, key := selfSigned(t)
+	save(t, "cert", cert)
+	save(t, "key", asUTF16(binary.LittleEndian, string(key))[2:])
+
+	_, err := config.Parse("rediss://h?cert_file=cert&key_file=key")
+	require.ErrorContains(t, err, "UTF-16 without a byte order mark")
+}
+
+func TestAPasswordNeedNotBeUTF8(t *testing.T) {
+	t.Chdir(t.TempDir())
+	save(t, "password", []byte("p\xe4ss\n"))
+
+	a, err := config.Parse("redis://h?password_file=password")
+	require.NoError(t, err)
+	require.Equal(t, "p\xe4ss", a.Server.Password)
 }
 
 func TestABundleMayBeLargeAndHaveAnyBytesBetweenItsBlocks(t *testing.T) {

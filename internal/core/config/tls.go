@@ -68,14 +68,31 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	return nil
 }
 
-// decodePEM returns the contents of a file as package pem needs them. Each part of a joined bundle may have its own
-// encoding and byte order mark, and the parser would silently skip such blocks.
+// pemBegin starts each block of a PEM file.
+const pemBegin = "-----BEGIN"
+
+// decodePEM returns the text of a file as package pem needs it. The parser silently skips a block that does not start a
+// line, as after a lone CR or the byte order mark of a joined file.
 func decodePEM(data []byte) []byte {
-	text := strings.ReplaceAll(string(data), "\x00", "") // PEM is ASCII, to which UTF-16 only adds zeros
-	return []byte(strings.NewReplacer(markUTF8, "\n", markUTF16LE, "\n", markUTF16BE, "\n", "\r\n", "\n", "\r", "\n").Replace(text))
+	return []byte(strings.NewReplacer("\ufeff", "\n", "\r\n", "\n", "\r", "\n").Replace(string(Decode(data))))
+}
+
+// checkPEM refuses files with a block that the parser would not see, since the only sign of that would be a handshake that fails.
+func checkPEM(files [][]byte) error {
+	for _, data := range files {
+		blocks := bytes.Count(bytes.ReplaceAll(data, []byte{0}, nil), []byte(pemBegin)) // to ASCII, UTF-16 only adds zeros
+		if bytes.Count(Decode(data), []byte(pemBegin)) < blocks {
+			return errors.New("cannot be used: a file mixes encodings, or is UTF-16 without a byte order mark; save each of its parts as UTF-8")
+		}
+	}
+	return nil
 }
 
 func parseRoots(texts [][]byte) (*x509.CertPool, error) {
+	if err := checkPEM(texts); err != nil {
+		return nil, err
+	}
+
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(decodePEM(texts[0])) {
 		return nil, errors.New("holds no PEM certificate")
@@ -84,6 +101,10 @@ func parseRoots(texts [][]byte) (*x509.CertPool, error) {
 }
 
 func parsePair(texts [][]byte) (tls.Certificate, error) {
+	if err := checkPEM(texts); err != nil {
+		return tls.Certificate{}, err
+	}
+
 	pair, err := tls.X509KeyPair(decodePEM(texts[0]), decodePEM(texts[1]))
 	if err != nil {
 		return pair, fmt.Errorf("cannot be used: %w", err)
@@ -96,7 +117,7 @@ func parsePair(texts [][]byte) (tls.Certificate, error) {
 // certificates of a truncated bundle. The first load takes whatever parses.
 func isCompletePEM(text []byte) bool {
 	text = decodePEM(text)
-	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
+	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte(pemBegin))):])
 	return block != nil
 }
 
