@@ -283,4 +283,4 @@ mutants: ## every guard taken away in turn; fails for one that nobody misses
 
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)
-	go run ./.ci/release -version '$(VERSION)' -only '$(ONLY)'
+	go -C .ci/release run . -version '$(VERSION)' -only '$(ONLY)'

@@ -85,6 +85,7 @@ func importing(like string, packages ...string) func(*testing.T, string) {
 // systems" are one here, since each takes a build of the standard library. Without optimization that takes half the time.
 func release(t *testing.T, lines string) string {
 	t.Helper()
+	needs(t, "the nested modules' dependencies", "go -C .ci/release list -deps .")
 	dir := t.TempDir()
 	flags := overlay(t, ".ci/release/main.go", `"bin/release"`, `os.Getenv("RELEASE_TO")`, `"GOFLAGS="`, `"GOFLAGS='-gcflags=all=-dwarf=false -l -N'"`,
 		"slices.Clone(targets)", "slices.Clone(targets[:1])")

@@ -1,8 +1,10 @@
 // Command release builds what users install: static binaries in archives, Debian packages, images
-// from scratch, and their checksums. It needs nothing but Go and the modules in its cache, and makes the
-// same bytes from the same commit with the same Go:
+// from scratch, and their checksums. It needs nothing but Go, and makes the same bytes from the same commit
+// with the same Go:
 //
-//	go run ./.ci/release -version v1.2.3 -out bin/release
+//	go -C .ci/release run . -version v1.2.3 -out bin/release
+//
+// It is a module of its own, so that users of the library do not inherit the packagers' dependencies.
 package main
 
 import (
@@ -49,10 +51,14 @@ func main() {
 	r := release{}
 	only := ""
 	flag.StringVar(&r.version, "version", "", "the version, as v1.2.3; from git describe unless given")
-	flag.StringVar(&r.out, "out", "bin/release", "the folder to build into, which is emptied first")
+	flag.StringVar(&r.out, "out", "bin/release", "the folder to build into, from the repository's root; it is emptied first")
 	flag.StringVar(&only, "only", "", "only this target, as linux/amd64")
 	flag.Parse()
-	if err := r.run(only); err != nil {
+	err := os.Chdir("../..")
+	if err == nil {
+		err = r.run(only)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}

@@ -1,21 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"fmt"
-	"os"
 	"path"
 	"regexp"
+	"runtime"
 	"strings"
-
-	"github.com/redlock-go/redlock/internal/cli"
 )
 
 // share returns the man page and the completion scripts, at the places below dir where man and the shells look.
-// zsh has one folder below /usr/local and another for Debian's packages. The command runs in this
-// process, since the binaries may be for other systems.
+// zsh has one folder below /usr/local and another for Debian's packages. The command is built for this
+// machine, since the binaries may be for other systems.
 func share(dir, zshFolder string) (all []entry, err error) {
 	for _, f := range []struct{ name, command string }{
 		{"man/man1/redlock.1.gz", "man"},
@@ -23,11 +19,10 @@ func share(dir, zshFolder string) (all []entry, err error) {
 		{"zsh/" + zshFolder + "/_redlock", "completion zsh"},
 		{"fish/vendor_completions.d/redlock.fish", "completion fish"},
 	} {
-		var out bytes.Buffer
-		if code := cli.Run(context.Background(), strings.Fields(f.command), nil, nil, &out, os.Stderr); code != 0 {
-			return nil, fmt.Errorf("redlock %s: exit code %d", f.command, code)
+		data, err := target{runtime.GOOS, runtime.GOARCH}.goCommand(strings.Fields("run -trimpath ./cmd/redlock " + f.command)...).Output()
+		if err != nil {
+			return nil, fmt.Errorf("redlock %s: %w", f.command, err)
 		}
-		data := out.Bytes()
 		if path.Ext(f.name) == ".gz" {
 			data = gzipped(data)
 		}
