@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/redlock-go/redlock/internal/core/config"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file builds a Locker from environment variables.
@@ -29,38 +29,25 @@ import (
 //	REDLOCK_UNSAFE_TEST_MODE    WithUnsafeTestMode, if true, with a warning in the log
 //
 // REDLOCK_PASSWORD_FILE and REDLOCK_SENTINEL_PASSWORD_FILE name files that contain the passwords, and take
-// precedence. Each new connection reads them again. An empty variable counts as unset. An option in opts overrides its
-// variable.
+// precedence. Each new connection reads them again. An option in opts overrides its variable.
 //
-// Clients with different prefixes do not exclude each other, so FromEnv reads the nodes' seals if REDLOCK_PREFIX is in
-// doubt. A value that looks like a mistake in an env file or a template (a comment, a leading or trailing space,
-// ${NAME}) is refused unless a node is sealed for it, and one in quotes always. An empty value is refused if the nodes
-// are sealed for the prefix "" and not for the default, since the redlock command then uses "".
+// An empty variable counts as unset, except for REDLOCK_PREFIX. Clients with different prefixes do not exclude each
+// other, so FromEnv refuses a prefix that is empty or looks like a mistake in an env file or a template (quotes, a
+// comment, a leading or trailing space, ${NAME}). Unset the variable for the default prefix, or give such a prefix with
+// [WithKeyPrefix].
 //
-// FromEnv does no other network I/O. All bad values are reported together, each as a *[ConfigError] that names the
-// variable and shows no password. A variable that looks misspelt is logged.
+// FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the variable
+// and shows no password. A variable that looks misspelt is logged.
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
-	nodes, err := envNodes(vars)
+	nodes, nodesErr := envNodes(vars)
 	envOpts, optionsErr := envOptions(vars, opts)
-
-	var l *Locker
-	err = errors.Join(err, optionsErr)
-	if err == nil {
-		l, err = New(nodes, append(envOpts, opts...)...) // the caller's options come last, and so override the variables
+	if err := errors.Join(nodesErr, optionsErr); err != nil {
+		return nil, err
 	}
 
-	// The prefix is checked even after an error, so that all bad values are reported together.
-	if !setsPrefix(opts) {
-		if refusal := checkEnvPrefix(vars, nodes, l); refusal != nil {
-			err = errors.Join(err, refusal)
-		}
-	}
-
+	l, err := New(nodes, append(envOpts, opts...)...) // the caller's options come last, and so override the variables
 	if err != nil {
-		if l != nil {
-			_ = l.Close()
-		}
 		return nil, err
 	}
 
@@ -71,45 +58,6 @@ func FromEnv(opts ...Option) (*Locker, error) {
 		l.settings.logger.Warn("redlock: " + config.TestModeWarning)
 	}
 	return l, nil
-}
-
-// checkEnvPrefix lets the seals decide about a REDLOCK_PREFIX that is in doubt. l is nil if other settings are invalid.
-// An empty variable never selects "": a replica that starts later may find other seals, and choose differently.
-func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
-	useOf := func(prefix string) nodeset.PrefixUse {
-		if l == nil || l.settings.testMode {
-			return nodeset.PrefixUse{}
-		}
-		set := l.nodes.Settings
-		set.Prefix = prefix
-		return nodeset.ReadPrefixUse(sites(nodes), set)
-	}
-
-	// A value that looks like a mistake is accepted only if a seal shows that the deployment really uses it.
-	name := config.Name(config.Prefix)
-	if odd := vars.OddPrefix(); odd != nil {
-		var use nodeset.PrefixUse
-		// No release of FromEnv has accepted a value in quotes, so no program depends on one, and the I/O is saved.
-		if !odd.IsQuoted() {
-			use = useOf(odd.Value)
-		}
-		if use.Sealed {
-			return nil
-		}
-		return errors.Join(&ConfigError{name, "", fmt.Sprintf("%v, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", odd, odd.Value)}, use.Err)
-	}
-
-	// An empty variable means the default here, but may mean "" to the redlock command. The two would then not exclude
-	// each other.
-	if !vars.HasEmptyPrefix() || !useOf("").Alike {
-		return nil
-	}
-	const advice = `to share the locks without a prefix, give WithKeyPrefix(""); otherwise unset the variable`
-	if use := useOf(defaultPrefix); !use.Sealed && use.Err == nil {
-		return &ConfigError{name, "", fmt.Sprintf(`is empty, and the nodes are sealed for the prefix "" but not for %q; %s`, defaultPrefix, advice)}
-	}
-	l.settings.logger.Warn(fmt.Sprintf(`redlock: %s is empty, which means %q, but the nodes are sealed for the prefix "" too; %s`, name, defaultPrefix, advice))
-	return nil
 }
 
 // envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
@@ -162,8 +110,8 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 		}
 
 		text, err := vars.Value(setting)
-		if setting == config.Prefix && vars.OddPrefix() != nil {
-			err = nil // checkEnvPrefix decides
+		if refused, ok := errtype.As[*config.PrefixError](err); ok {
+			err = refused.WithAdvice(fmt.Sprintf("WithKeyPrefix(%q)", refused.Value))
 		}
 		if text != "" && err == nil {
 			var option Option

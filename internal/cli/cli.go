@@ -15,7 +15,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
@@ -45,7 +44,6 @@ type app struct {
 	command        []string          // the arguments after "--"
 	dashes         bool              // the command line has a "--"
 	given          map[string]bool   // the flags that are on the command line
-	eitherPrefixOn []redlock.Node    // the nodes, if an empty REDLOCK_PREFIX may mean either "" or the default
 	stdin          io.Reader
 	stdout, stderr io.Writer // lineWriters, for all text
 	out            *output   // the stream under stdout, for JSON and the child
@@ -55,8 +53,6 @@ type app struct {
 	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
 	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
 	finalError     bytes.Buffer           // what exit prints on stderr, after the Lockers are closed
-
-	shutdowns sync.WaitGroup // the Lockers of a second prefix that are being shut down
 }
 
 // lockedWriter serializes writes, so that the log and the child can share a stream.

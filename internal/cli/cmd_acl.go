@@ -43,17 +43,6 @@ func (c *aclCmd) Run(a *app) error {
 	return nil
 }
 
-// choosePrefix is [app.choosePrefix] for a command that otherwise needs neither nodes nor their password files.
-func (c *aclCmd) choosePrefix(a *app) error {
-	// Only an empty or odd REDLOCK_PREFIX depends on the seals; see connect_prefix.go.
-	if vars := config.Variables(a.env); !vars.HasEmptyPrefix() && vars.OddPrefix() == nil {
-		return nil
-	}
-
-	nodes, _ := a.nodes() // without nodes, no prefix counts as sealed
-	return a.choosePrefix(a.ctx, nodes)
-}
-
 // findRules returns the rules for a sentinel or a server.
 func (c *aclCmd) findRules(a *app) (string, error) {
 	if c.Sentinel {
@@ -64,9 +53,6 @@ func (c *aclCmd) findRules(a *app) (string, error) {
 		return acl.Sentinel, nil
 	}
 
-	if err := c.choosePrefix(a); err != nil {
-		return "", err
-	}
 	if err := c.checkPrefix(a); err != nil {
 		return "", err
 	}

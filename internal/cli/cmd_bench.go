@@ -70,12 +70,6 @@ func (c *benchCmd) Run(a *app) (err error) {
 	}
 	defer bed.close()
 
-	if c.SelfHosted == 0 {
-		if err := a.choosePrefix(a.ctx, bed.nodes); err != nil {
-			return err
-		}
-	}
-
 	// The hand-over needs two Lockers. Callers of one Locker could pass the lock on without asking the servers.
 	var clients []*redlock.Locker
 	defer func() { closeAll(clients) }()

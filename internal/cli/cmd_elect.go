@@ -57,11 +57,11 @@ func (c *electCmd) Run(a *app) error {
 	r.renewals = newRenewals(time.Duration(r.Grace))
 	r.exitWaits = newExitWaits(a)
 
-	nodes, err := r.supervisedNodes(a, s)
+	nodes, err := a.supervisedNodes(s)
 	if err != nil {
 		return r.exitWith(a, err)
 	}
-	return a.inPrefixOrder(func() error { return c.campaignOn(a, r, s, nodes) })
+	return c.campaignOn(a, r, s, nodes)
 }
 
 // campaignOn takes part in the election on nodes.
@@ -147,13 +147,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.again = false
 
 	lease, _ := redlock.FromContext(ctx)
-	held, release, err := p.run.holdBoth(p.a, p.s, lease)
-	if err != nil {
-		return err
-	}
-	defer release()
-
-	cmd := p.run.commandFor(p.a, lease, held)
+	cmd := p.run.commandFor(p.a, lease)
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	p.run.exitWaits.listen()

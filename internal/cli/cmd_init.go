@@ -99,9 +99,6 @@ func (c *initCmd) retire(a *app) error {
 	if err != nil {
 		return err
 	}
-	if err := a.choosePrefix(a.ctx, nodes); err != nil {
-		return err
-	}
 
 	l, err := redlock.New(nodes, a.options()...)
 	if err != nil {

@@ -38,11 +38,6 @@ func (c *reconfigureCmd) Run(a *app) error {
 		}
 	}
 
-	// The seals that show which prefix is in use are on the old list.
-	if err := a.choosePrefix(a.ctx, from); err != nil {
-		return err
-	}
-
 	// The Locker is for the list that shall be active afterwards, which the global flags describe.
 	if c.Undo {
 		from, to = to, from

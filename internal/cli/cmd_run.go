@@ -136,11 +136,11 @@ func (c *runCmd) Run(a *app) error {
 	c.renewals = newRenewals(time.Duration(c.Grace))
 	c.exitWaits = newExitWaits(a)
 
-	nodes, err := c.supervisedNodes(a, s)
+	nodes, err := a.supervisedNodes(s)
 	if err != nil {
 		return c.exitWith(a, err)
 	}
-	return a.inPrefixOrder(func() error { return c.runOn(a, s, nodes) })
+	return c.runOn(a, s, nodes)
 }
 
 // newLocker returns a Locker for the command's lease. It knows that a renewal is of no use once the grace period has begun.
@@ -189,20 +189,11 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	c.noteZone(a, lease)
 
-	// An empty REDLOCK_PREFIX may require a second lock, which gets the rest of --wait.
-	c.shortenWait(begin)
-	held, release, err := c.holdBoth(a, s, lease)
-	if err != nil {
-		c.withdraw(a, l, lease)
-		return c.exitWith(a, err)
-	}
-
 	c.logGrant(a, lease, begin)
-	end, err := s.Run(c.commandFor(a, lease, held))
+	end, err := s.Run(c.commandFor(a, lease))
 
 	// The command has ended, so a signal now ends the waits for the nodes.
 	c.exitWaits.listen()
-	release()
 	if err != nil {
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
@@ -210,14 +201,10 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	return c.finish(a, lease, end, shutDown)
 }
 
-// supervisedNodes returns the nodes of run and elect, and chooses the prefix. A signal ends the wait for a file or for
-// the seals as it ends the wait for the lock.
-func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Node, error) {
+// supervisedNodes returns the nodes of run and elect. A signal ends the wait for a file as it ends the wait for the lock.
+func (a *app) supervisedNodes(s *supervise.Supervisor) ([]redlock.Node, error) {
 	ctx := s.Context()
 	nodes, err := config.AwaitFiles(ctx, a.nodes)
-	if err == nil {
-		err = c.awaitQuorum(ctx, a, func() error { return a.choosePrefix(ctx, nodes) })
-	}
 
 	// A signal takes precedence, since err may be only its consequence.
 	if by, ok := errtype.As[supervise.SignalError](context.Cause(ctx)); ok {
@@ -230,9 +217,6 @@ func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Nod
 func (c *runCmd) exitWith(a *app, err error) error {
 	if done, ok := errtype.As[exitError](err); ok {
 		return done
-	}
-	if errors.Is(err, errDefaultFirst) { // no failure: inPrefixOrder tries again
-		return err
 	}
 
 	f := failureOf(err)
@@ -352,19 +336,19 @@ func (c *runCmd) label(a *app) string {
 	return sanitizeLabel(text, 200)
 }
 
-// commandFor describes the command to run under lease. held is the result of [runCmd.holdBoth].
-func (c *runCmd) commandFor(a *app, lease *redlock.Lease, held supervise.Lease) supervise.Command {
+// commandFor describes the command to run under lease.
+func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
 	// A reader has no fencing token. The variable is still set, to hide the token of an enclosing run.
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(lease.Fence())
 	}
 
-	until := "REDLOCK_UNTIL=" + held.Until().Format(time.RFC3339Nano)
+	until := "REDLOCK_UNTIL=" + lease.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
 		Argv: a.command, Env: append(c.childEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
-		Lease: held, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
+		Lease: lease, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
 	}
 }
 

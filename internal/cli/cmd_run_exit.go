@@ -16,7 +16,7 @@ import (
 
 // This file ends run and elect. In an outage they wait for the nodes after their command has exited: to record its
 // outcome, to release the lock, to withdraw records, and to delete keys whose TTL exceeds the max TTL. One signal ends
-// all these waits, by shutting the Lockers down.
+// all these waits, by shutting the Locker down.
 
 // exitWaits lets a signal end the waits that follow a command. Only one goroutine calls its methods.
 type exitWaits struct {
@@ -89,27 +89,17 @@ func (d *exitWaits) stopListening() {
 	}
 }
 
-// prepareShutDown returns a function that calls shutDown for l once. A signal that ends the waits calls it too.
-func (c *runCmd) prepareShutDown(a *app, l *redlock.Locker) func() (isFreed bool) {
+// prepareExit returns a function that calls shutDown for l once. A signal that ends the waits calls shutDown too.
+func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 	shutDown := sync.OnceValue(func() bool { return c.shutDown(a, l) })
 	detach := context.AfterFunc(c.exitWaits.aborted, func() { shutDown() })
 
 	return func() bool {
-		detach()
-		return shutDown()
-	}
-}
-
-// prepareExit is prepareShutDown for the last Locker of run or elect. Its function also waits for the Lockers that are
-// being shut down in the background.
-func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
-	shutDown := c.prepareShutDown(a, l)
-	return func() bool {
 		c.exitWaits.listen()
 		defer c.exitWaits.stopListening()
 		defer protectExitCode()
-		defer a.shutdowns.Wait()
 
+		detach()
 		return shutDown()
 	}
 }

@@ -65,24 +65,19 @@ func TestASignalDuringTheExitLeavesTheCommandsExitCode(t *testing.T) {
 func TestASignalEndsTheWaitOfARelease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	bothPrefixes := func(t *testing.T) *fleet { return prefixedFleet(t, "", "", "lock:") }
-
 	for name, c := range map[string]struct {
-		fleet func(*testing.T) *fleet
-		args  string
-		code  int
-		says  string
+		args string
+		code int
+		says string
 	}{
-		"run":                  {longFleet, "run --ttl=1h", 3, "stays locked"},
-		"a short TTL":          {longFleet, "run", 3, "could not be released"},
-		"an outcome to record": {longFleet, "run --ttl=1h --once-per=1h --rerun", 0, "could not be released"},
-		"elect":                {longFleet, "elect --ttl=1h", 3, "stays locked"},
-		"run, two prefixes":    {bothPrefixes, "run --ttl=1h", 3, "stays locked"},
-		"elect, two prefixes":  {bothPrefixes, "elect --ttl=1h", 3, "stays locked"},
+		"run":                  {"run --ttl=1h", 3, "stays locked"},
+		"a short TTL":          {"run", 3, "could not be released"},
+		"an outcome to record": {"run --ttl=1h --once-per=1h --rerun", 0, "could not be released"},
+		"elect":                {"elect --ttl=1h", 3, "stays locked"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := c.fleet(t)
+			f := longFleet(t)
 			r := signalUntilExit(t, f, syscall.SIGTERM, c.args+" --quorum-wait=1h --node-timeout=500ms", fmt.Sprint(killServers(f), "; exit ", c.code))
 			require.Equal(t, c.code, r.code, r.err)
 			require.Contains(t, r.err, c.says)
@@ -174,7 +169,7 @@ func TestALateSignalEndsTheWaitOfARelease(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := prefixedFleet(t, "", "", "lock:")
+			f := prefixedFleet(t, "lock:", "lock:")
 			job := script(t, killServers(f)+"; "+c.rest)
 			cmd := process(t, f.env, append(strings.Fields(c.args), "--ttl=1h", "--quorum-wait=1h", "job", "--", job)...)
 			stderr, err := cmd.StderrPipe()

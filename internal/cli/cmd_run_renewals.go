@@ -34,20 +34,11 @@ func (r *renewals) hook() redlock.Option {
 			r.failure.Store(nil)
 		}
 
-		r.signal()
+		select {
+		case r.decided <- struct{}{}:
+		default: // a signal is already pending
+		}
 	}})
-}
-
-// signalHook returns the option for a second Locker, whose renewals only have to reach the watchdog.
-func (r *renewals) signalHook() redlock.Option {
-	return redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { r.signal() }})
-}
-
-func (r *renewals) signal() {
-	select {
-	case r.decided <- struct{}{}:
-	default: // a signal is already pending
-	}
 }
 
 // begin clears the failure of an earlier lease, and returns the channel that signals renewals.

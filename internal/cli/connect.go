@@ -53,9 +53,6 @@ func (a *app) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.choosePrefix(a.ctx, nodes); err != nil {
-		return nil, err
-	}
 
 	return redlock.New(nodes, append(a.options(), more...)...)
 }

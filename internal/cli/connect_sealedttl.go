@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -24,9 +26,6 @@ const defaultNodeTimeout = duration(250 * time.Millisecond)
 func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	nodes, err := a.nodes() // only once, since a password may come from a pipe
 	if err != nil {
-		return nil, err
-	}
-	if err := a.choosePrefix(a.ctx, nodes); err != nil {
 		return nil, err
 	}
 
@@ -57,7 +56,8 @@ func (a *app) isSet(flag string) bool {
 // sealedMaxTTL returns the max TTL that the nodes are sealed for, or 0 if no node shows one. It ignores errors, since
 // the command itself will get the same ones.
 func (a *app) sealedMaxTTL(nodes []redlock.Node) time.Duration {
-	if isReservedPrefix(a.flags.Prefix) {
+	// Every lock under this prefix is refused, which New does not check. Its seals mean nothing.
+	if strings.HasPrefix(a.flags.Prefix, backend.OwnKeys) {
 		return 0
 	}
 

@@ -14,7 +14,7 @@
 // several subcommands:
 //
 //   - input reads what the user gives: variables, durations, names and passwords.
-//   - connect chooses the servers and the prefix, and makes the Locker.
+//   - connect chooses the servers, and makes the Locker.
 //   - output formats and writes. All of it is escaped in output_terminal.go.
 //   - exit turns errors and signals into exit codes.
 //

@@ -6,6 +6,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // grammar declares the global flags and the commands for kong. The first sentence of a command's help is its line in
@@ -66,5 +67,19 @@ func (a *app) resolve(ctx *kong.Context, path *kong.Path, flag *kong.Flag) (any,
 	if command := ctx.Selected(); command != nil && command.Tag.Has("variable") && command.Tag.Get("variable") != flag.Name {
 		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
+	if flag.Name == config.Prefix && a.hasOwnPrefix(ctx) {
+		return nil, nil //nolint:nilnil // as above
+	}
 	return a.env.Resolve(ctx, path, flag)
+}
+
+// hasOwnPrefix reports whether the command chooses the prefix itself, so that a doubtful variable is no reason to refuse it.
+func (a *app) hasOwnPrefix(ctx *kong.Context) bool {
+	switch ctx.Command() {
+	case "demo":
+		return true
+	case "chaos": // only a user's program on self-hosted servers gets the user's prefix
+		return len(a.command) == 0 || given(ctx)["nodes"]
+	}
+	return false
 }

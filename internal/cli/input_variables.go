@@ -28,9 +28,8 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 	}
 
 	value, err := config.Variables(e).Value(flag.Name)
-	if odd, ok := errtype.As[*config.PrefixError](err); ok && odd.IsUsable() {
-		// A prefix that looks like an accident may be in use all the same. choosePrefix asks the nodes.
-		return value, nil
+	if refused, ok := errtype.As[*config.PrefixError](err); ok {
+		return nil, refused.WithAdvice(prefixFlag(refused.Value))
 	}
 
 	if value == "" || err != nil {
@@ -39,11 +38,11 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 	return value, nil
 }
 
-// prefixFlag returns the flag for a prefix as it is typed in a shell, and the bare flag if the prefix cannot be copied
-// from a terminal.
+// prefixFlag returns the flag for a prefix as it is typed in a shell. A prefix that cannot be copied from a terminal is
+// taken from its variable.
 func prefixFlag(prefix string) string {
 	if strings.ContainsFunc(prefix, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return "--prefix"
+		return `--prefix="$REDLOCK_PREFIX"`
 	}
 	return "--prefix='" + strings.ReplaceAll(prefix, "'", `'\''`) + "'"
 }
@@ -59,12 +58,13 @@ func (e environment) nameVariable(text string, args []string) string {
 	}
 
 	flag := m[0]
-	variable := config.Name(m[1])
+	value, err := config.Variables(e).Value(m[1])
+	isUnset := value == "" && err == nil
 	isGiven := slices.ContainsFunc(args, func(arg string) bool { return arg == flag || strings.HasPrefix(arg, flag+"=") })
-	if e[variable] == "" || isGiven {
+	if isUnset || isGiven {
 		return text
 	}
-	return variable + text[len(flag):]
+	return config.Name(m[1]) + text[len(flag):]
 }
 
 // misspelt returns a warning for each variable whose name is close to one of ours.

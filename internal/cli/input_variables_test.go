@@ -2,8 +2,6 @@ package cli
 
 import (
 	"os"
-	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // read parses a command line that is not run.
@@ -26,9 +22,8 @@ func read(t *testing.T, env ...string) (*app, error) {
 }
 
 func TestAnEmptyVariableIsNotSet(t *testing.T) {
-	a, err := read(t, "REDLOCK_PREFIX=", "REDLOCK_TTL=", "REDLOCK_MAX_TTL=", "REDLOCK_NODES=", "REDLOCK_BEST_EFFORT=", "REDLOCK_LIST_VERSION=", "REDLOCK_NODE_TIMEOUT=")
+	a, err := read(t, "REDLOCK_TTL=", "REDLOCK_MAX_TTL=", "REDLOCK_NODES=", "REDLOCK_BEST_EFFORT=", "REDLOCK_LIST_VERSION=", "REDLOCK_NODE_TIMEOUT=")
 	require.NoError(t, err)
-	require.Equal(t, "lock:", a.flags.Prefix, "another prefix is another set of locks")
 	require.Equal(t, duration(10*time.Second), a.flags.TTL)
 	require.Empty(t, a.flags.Nodes)
 }
@@ -88,7 +83,6 @@ func TestInvalidUTF8IsRefused(t *testing.T) {
 
 // The command and FromEnv accept and refuse the same values of each variable.
 func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
-	node := redistest.Start(t, 1, redisproc.Options{})[0].Addr() // an empty or odd prefix is looked up there
 	for name, values := range map[string][]string{
 		"REDLOCK_TTL": {"", "5s", "5", "1m", "-1s", "0s", `"5s"`}, "REDLOCK_MAX_TTL": {"", "1m", "x", "5s"}, "REDLOCK_NODE_TIMEOUT": {"", "0s", "20ms", "20"},
 		"REDLOCK_PREFIX": {"", "a:", "'a:'", "a:\r", "\xff", "redlock:", "a: # why", "${X}", "{a}:"}, "REDLOCK_LIST_VERSION": {"", "0", "7", "-1", "x", "1.5", "9999999"},
@@ -96,7 +90,7 @@ func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
 		"REDLOCK_PASSWORD_FILE": {"", "/no/such"},
 	} {
 		for _, value := range values {
-			t.Setenv("REDLOCK_NODES", node)
+			t.Setenv("REDLOCK_NODES", "h")
 			t.Setenv(name, value)
 
 			a, command := read(t, os.Environ()...)
@@ -118,20 +112,4 @@ func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
 		}
 		require.NoError(t, os.Unsetenv(name))
 	}
-}
-
-// The advice for a refused prefix is typed into a shell, with the variable still set.
-func TestTheAdviceForARefusedPrefixWorks(t *testing.T) {
-	for _, prefix := range []string{"lock: ", "# empty", "${HOME}:", "'a:'", `-"a"`} {
-		env := []string{"REDLOCK_PREFIX=" + prefix}
-		r := call(t, env, "acl")
-		require.Equal(t, exitUsage, r.code)
-		flag := regexp.MustCompile(`--prefix='.*'`).FindString(r.err)
-		typed, err := exec.Command("sh", "-c", "printf %s "+flag).Output()
-		require.NoError(t, err)
-		require.Equal(t, "--prefix="+prefix, string(typed))
-		require.Zero(t, call(t, env, string(typed), "acl").code)
-	}
-	require.NotContains(t, call(t, []string{"REDLOCK_PREFIX=\ufeffa:"}, "acl").err, "--prefix=", "a copy would lack the mark")
-	require.NotContains(t, call(t, []string{"REDLOCK_PREFIX=a:\r"}, "acl").err, "--prefix", "no prefix may have a line end")
 }

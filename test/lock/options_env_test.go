@@ -27,11 +27,12 @@ func ExampleFromEnv() {
 	// Output: <nil>
 }
 
-// setenv sets variables until the test ends, and empties those that it does not name.
+// setenv sets variables until the test ends, and unsets those that it does not name.
 func setenv(t *testing.T, vars map[string]string) {
 	t.Helper()
 	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "CACHE_MODE", "BEST_EFFORT", "UNSAFE_TEST_MODE", "KEPT"} {
-		t.Setenv("REDLOCK_"+name, "")
+		t.Setenv("REDLOCK_"+name, "") // restores it after the test
+		require.NoError(t, os.Unsetenv("REDLOCK_"+name))
 	}
 	for name, value := range vars {
 		t.Setenv(name, value)
@@ -114,6 +115,7 @@ func TestFromEnv_RefusesBadVariables(t *testing.T) {
 		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
 			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is not a duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
 		"a prefix in quotes": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
+		"an empty prefix":    {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": ""}, []string{"REDLOCK_PREFIX", "unset the variable", `WithKeyPrefix("")`}},
 		"a TTL of 11 years":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "96360h"}, []string{"TTL"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,12 +36,12 @@ func Name(setting string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(setting, "-", "_"))
 }
 
-// Value returns the value of a setting's variable. An empty value means that the variable is not set, because a Compose
-// file passes on a variable that the host lacks as empty. Surrounding quotes and line breaks are removed, except from
-// the [Prefix]. A prefix that looks like an accident is returned together with a *PrefixError.
+// Value returns the value of a setting's variable, without surrounding quotes and line breaks. An empty value means that
+// the variable is not set, because a Compose file passes on a variable that the host lacks as empty. The [Prefix] is the
+// exception: it is returned exactly, or refused with a *PrefixError.
 func (v Variables) Value(setting string) (string, error) {
 	name := Name(setting)
-	value := v[name]
+	value, isSet := v[name]
 	switch {
 	case utf8.ValidString(value):
 	case HasPassword(value): // the error must not quote a password
@@ -50,7 +50,7 @@ func (v Variables) Value(setting string) (string, error) {
 		return "", fmt.Errorf("%s is not valid UTF-8: %q", name, value)
 	}
 
-	if setting == Prefix {
+	if setting == Prefix && isSet {
 		return value, checkPrefix(value)
 	}
 	return trimEnvValue(value), nil

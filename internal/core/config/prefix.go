@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file checks the prefix of the locks' keys. A client with a slightly wrong prefix would work without any error,
-// but on other keys than the rest. The seal, a key that records a deployment's settings, shows that a prefix is in use.
+// but on other keys than the rest.
 
 // Prefix is the name of the key prefix setting. Its variable is never trimmed: it is either used exactly or rejected.
 const Prefix = "prefix"
@@ -27,41 +25,32 @@ func IsValidPrefix(prefix string) bool {
 	return len(prefix) <= 128 && diag.IsText(prefix)
 }
 
-// HasEmptyPrefix reports whether the prefix's variable is set to nothing. The command of 0.1 read that as the prefix "",
-// and later releases as [DefaultPrefix].
-func (v Variables) HasEmptyPrefix() bool {
-	value, set := v[Name(Prefix)]
-	return set && value == ""
-}
-
-// OddPrefix returns the error of a prefix that is valid but looks like an accident, and otherwise nil. The caller then
-// asks the nodes, and accepts the prefix only if they are sealed for it.
-func (v Variables) OddPrefix() *PrefixError {
-	_, err := v.Value(Prefix)
-	if odd, ok := errtype.As[*PrefixError](err); ok && odd.IsUsable() {
-		return odd
-	}
-	return nil
-}
-
-// PrefixError reports a prefix from the environment that looks like an accident of an env file or a template. Clients
-// with different prefixes do not exclude each other, so both using the value and correcting it would be guesses that
-// could give a lock two holders.
+// PrefixError reports a prefix from the environment that is empty, or looks like an accident of an env file or a template.
+// Clients with different prefixes do not exclude each other, so both using the value and replacing it would be guesses
+// that could give a lock two holders.
 type PrefixError struct {
 	Value string
-	Has   string // describes the suspicious part
+	Has   string // describes the suspicious part of a value that is not empty
 }
 
 func (e *PrefixError) Error() string {
-	return fmt.Sprintf("%q has %s, so this client might hold a lock at the same time as clients with the intended prefix; correct the variable", e.Value, e.Has)
+	const risk = "so this client might hold a lock at the same time as clients with the intended prefix"
+	if e.Value == "" {
+		return fmt.Sprintf("is set but empty, %s; unset the variable for the default prefix %q", risk, DefaultPrefix)
+	}
+	return fmt.Sprintf("%q has %s, %s; correct the variable, or unset it for the default prefix %q", e.Value, e.Has, risk, DefaultPrefix)
 }
 
-// IsUsable reports whether the prefix has no control characters, which --prefix and WithKeyPrefix refuse too. Only then
-// can a deployment be using it.
-func (e *PrefixError) IsUsable() bool { return !strings.ContainsFunc(e.Value, unicode.IsControl) }
-
-// IsQuoted reports whether quotes enclose the prefix. FromEnv refuses such a prefix without asking the nodes.
-func (e *PrefixError) IsQuoted() bool { return isQuoted(e.Value) }
+// WithAdvice returns e with the advice to give option, the flag or the Go option that sets Value as the prefix.
+func (e *PrefixError) WithAdvice(option string) error {
+	switch {
+	case !IsValidPrefix(e.Value): // the option would refuse it too
+		return e
+	case e.Value == "":
+		return fmt.Errorf("%w, or if the other clients use no prefix, give %s", e, option)
+	}
+	return fmt.Errorf("%w, or if the other clients use exactly this prefix, give %s", e, option)
+}
 
 // prefixAccidents are the traces that env files and templates leave in a value. The first match is reported.
 var prefixAccidents = []struct {
@@ -83,8 +72,12 @@ var prefixAccidents = []struct {
 	{"a piece of the file's syntax", regexp.MustCompile(`^=|:[,;]$|` + envPrefix + `[A-Z_]+=`)},
 }
 
-// checkPrefix returns a *PrefixError if value matches one of prefixAccidents.
+// checkPrefix returns a *PrefixError if the value of a variable that is set is empty, or matches one of prefixAccidents.
 func checkPrefix(value string) error {
+	if value == "" {
+		return &PrefixError{}
+	}
+
 	for _, l := range prefixAccidents {
 		if l.pattern.MatchString(value) {
 			return &PrefixError{value, l.name}

@@ -11,7 +11,7 @@ import (
 )
 
 var honestPrefixes = []string{
-	"", "lock:", "{app}:", "{0}:", "app:{eu-1}:lock:", "shop/prod/", "App\\Lock\\", "my app:", "team#1:", "a%20b:", "%d0%b0:", "100%:", "$:",
+	"lock:", "{app}:", "{0}:", "app:{eu-1}:lock:", "shop/prod/", "App\\Lock\\", "my app:", "team#1:", "a%20b:", "%d0%b0:", "100%:", "$:",
 	"cache::", ":1:", "o'brien:", "a@b.example:", "__locks__:", "nullable:", "env=prod,app=x:", "[prod]", "(prod)", "a->b:", "-x", "замок:", "锁:", "می\u200cشود:",
 }
 
@@ -25,6 +25,15 @@ func TestIntendedPrefixesAreAccepted(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, value, got)
 	}
+}
+
+func TestOnlyAnUnsetVariableMeansTheDefaultPrefix(t *testing.T) {
+	got, err := config.Variables{}.Value(config.Prefix)
+	require.NoError(t, err)
+	require.Empty(t, got)
+
+	_, err = prefixOf("")
+	require.ErrorAs(t, err, new(*config.PrefixError))
 }
 
 func TestLeftoversInAPrefixAreRefused(t *testing.T) {
