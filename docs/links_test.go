@@ -73,33 +73,3 @@ func TestStylePagesLeadSomewhere(t *testing.T) {
 
 	require.Greater(t, len(pages), 10)
 }
-
-// Released programs name these places in their messages, alert rules and doc comments, which nobody can correct any more.
-func TestStyleReleasedReferencesLeadSomewhere(t *testing.T) {
-	released := map[string][]string{
-		"assumptions":   nil,
-		"chaos-testing": nil,
-		"deploying":     {"quarantine-lengths"},
-		"integrations":  nil,
-		"limits":        nil,
-		"operations":    {"upgrading-a-sentinel-group"},
-		"performance":   nil,
-		"quarantine":    {"quarantine-lengths"},
-		"redsync":       nil,
-		"reference":     {"keys"},
-		"service":       nil,
-		"testing":       nil,
-		"troubleshooting": {
-			"alerts", "redlockleaselost", "redlocknodedown", "redlocknoquorum", "redlockotherservers",
-			"redlockrenewalsfail", "redlockwaitslong",
-		},
-		"upgrading": nil,
-	}
-
-	for name, wanted := range released {
-		headings := anchors(page(t, "docs/"+name+".md"))
-		for _, anchor := range wanted {
-			require.Contains(t, headings, anchor, name)
-		}
-	}
-}

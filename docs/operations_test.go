@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"service", "topologies", "deploying", "command-line", "scheduled-jobs", "quarantine", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "design/planned-failovers", "design/protocol", "design/prefix", "reference", "getting-started"} {
+	for _, name := range []string{"service", "topologies", "deploying", "command-line", "scheduled-jobs", "quarantine", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "design/planned-failovers", "design/protocol", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
