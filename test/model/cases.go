@@ -32,7 +32,7 @@ var gateChecks = []check{
 	{model: "long", scope: "3 nodes, all forget, TTL 4, max TTL 2"},
 	{model: "refill", scope: "3 nodes, unlocks by value, rolling restarts"},
 	{model: "refill", scope: "an unlock misses a node, and another forgets", defines: []string{"SCENES=FORGOTTEN"}, breaks: true},
-	{model: "setback", scope: "1 node, new and released clients, 2 lengths"},
+	{model: "setback", scope: "1 node, 2 lengths"},
 	{model: "setback", scope: "reached: a quarantine is cut", defines: []string{"REACH=CUT"}, breaks: true},
 	{model: "setback", scope: "reached: a quarantine cannot be cut", defines: []string{"REACH=UNCUT"}, breaks: true},
 	{model: "stranger", scope: "2 configured addresses, 1 learned"},

@@ -6,7 +6,7 @@
  * the names of their functions in internal/core/admin/change.
  *
  * Left out: leases and time, unless LEASES is set; the length of a quarantine; restarts from snapshots; what a move
- * copies; the seals of older versions.
+ * copies; seals that 0.2 or 0.1 closed without a record.
  *
  * The claims assume that no list loses a majority of its nodes in these ways, unless MAJORITY is set, and that a node
  * which was retired by hand does not restart empty. */

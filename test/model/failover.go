@@ -14,7 +14,6 @@ var (
 	twice       = strings.Fields("ROUTE=12 PREDECESSOR=1")
 	back        = strings.Fields("ROUTE=10")
 	backAgain   = strings.Fields("ROUTE=101 TTL=1")
-	mixed       = strings.Fields("ROUTE=10 EVENTS=2 FAULTS=EVICTION+RELEASED FAULTY=1")
 	nameMoves   = strings.Fields("ROUTE=1 MOVES=RESETS")
 	movesEarly  = strings.Fields("ROUTE=1 MOVES=EARLY PREDECESSOR=1")
 	shard       = strings.Fields("KIND=CLUSTER ROUTE=12")
@@ -52,7 +51,6 @@ var failoverChecks = []check{
 	beyond("a name moves, and leads back", nameMoves, "BREAK=NAME_STAYS"),
 	beyond("a name moves, and a sentinel is reset at once", nameMoves, "BREAK=NO_QUICK_RESET"),
 	beyond("a name moves to a second heir", movesEarly, "BREAK=NO_EARLY_TWIN"),
-	beyond("a name moves, and a released client seals", nameMoves, "BREAK=ALL_COMPARE"),
 
 	beyond("reached: no pause after a backup", once, "REACH=RENAMED"),
 	beyond("reached: a short pause after an eviction", once, "REACH=CALM"),
@@ -74,7 +72,7 @@ var longFailoverChecks = []check{
 	{model: "failover", scope: "Sentinel: 0, 1; 2 faults, with snapshots", defines: narrowed(once, "TTL=1 EVENTS=2 FAULTS=RESTART+SNAPSHOT+EVICTION+BACKUP")},
 	{model: "failover", scope: "Sentinel: 0, 1, 2; any fault", defines: narrowed(once, "TTL=1 ROUTE=12")},
 	{model: "failover", scope: "Sentinel: 0, 1, 0; any fault", defines: narrowed(once, "TTL=1 ROUTE=10")},
-	{model: "failover", scope: "Sentinel: 0, 1, 0; evictions, released clients", defines: mixed},
+	{model: "failover", scope: "Sentinel: 0, 1, 0; 2 evictions", defines: narrowed(back, "EVENTS=2 FAULTS=EVICTION FAULTY=1")},
 	{model: "failover", scope: "Sentinel: 0, 1, 2; a lag above the TTL", defines: narrowed(twice, "LAG=3")},
 	{model: "failover", scope: "Sentinel: 0, 1; its name moves early; resets", defines: narrowed(movesEarly, "MOVES=EARLY+RESETS")},
 	{model: "failover", scope: "Cluster: 0, 1, 2; any fault", defines: narrowed(shard, "TTL=1 EVENTS=1")},
@@ -106,7 +104,6 @@ var failoverGuards = map[string][]string{
 	"since_watched":   nameMoves,
 	"watched_renewal": nameMoves,
 	"only_for_heir":   movesEarly,
-	"exact_text":      mixed,
 	"same_run":        narrowed(once, "FAULTS=RESTART"),
 	"never_replica":   narrowed(addressBack, "EVENTS=0"),
 	"only_evicted":    narrowed(once, "EVENTS=0"),

@@ -41,7 +41,6 @@ mtype = {
 	since_watched,   /* a quarantine counts from when they showed the process, unless it was promoted in this epoch */
 	watched_renewal, /* and so does the time that a backing has to outlast */
 	only_for_heir,   /* an old master that has stepped down vouches only for a promoted process */
-	exact_text,      /* an origin's facts about the quarantine count only beside the very seal that they were written with */
 	same_run,        /* a new replication id is harmless only in the process that was sealed */
 	never_replica,   /* and only if that shows no master_replid2 */
 	only_evicted,    /* an eviction has the short quarantine only if id and term are right */
@@ -74,10 +73,9 @@ mtype = {
 #define SNAPSHOT 8 /* without it, servers restart from the data that they began with */
 #define BY_HAND 16 /* a replica is promoted without a failover */
 #define OVERFLOW 32 /* a replica copies everything, though it could have continued */
-#define RELEASED 64 /* a client of 2cf286d writes a seal */
-#define LATE 128    /* the write of an inquiry is late */
+#define LATE 64     /* the write of an inquiry is late */
 #ifndef FAULTS
-#define FAULTS 255
+#define FAULTS 127
 #endif
 #ifndef FAULTY
 #define FAULTY 7 /* the servers that they happen to, a bit each; any server may have OVERFLOW and LATE */
@@ -108,7 +106,6 @@ mtype = {
 #define NAME_STAYS 9      /* a name does not lead back to a process that has run on */
 #define NO_QUICK_RESET 10 /* a sentinel that has followed the name is not reset while clients still use the old process */
 #define NO_EARLY_TWIN 11  /* the name does not move to a replica that is promoted by hand just after a failover */
-#define ALL_COMPARE 12    /* no client of 1b2215ab or older seals the twin */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -303,7 +300,6 @@ inline goBlind() { printf("a sentinel gets no INFO\n"); shows[a] = BLIND; linked
 #define rightId (n[s].sealId == n[s].id || sameProcess)
 #define rightTerm (KIND != SENTINEL || n[s].sealTerm >= e || !has(term))
 #define sealed (rightId && rightTerm && n[s].sealEvicted == n[s].evicted)
-#define sealedForReleased (n[s].sealId == n[s].id && sealed)
 #define votes (sealed && n[s].left == 0)
 #define isCalm ((rightId && rightTerm || !has(only_evicted)) && (n[s].calm || n[s].left == 0 || !has(calm_before)))
 #define knowsFormer (n[s].originRun != 0 && (n[s].id2 == n[s].originId || !has(from_origin)) && (n[s].hasRead || !has(was_replica)) && \
@@ -339,13 +335,6 @@ inline seal() {
 	if :: !sameProcess -> n[s].sealId = n[s].id :: else fi;
 	n[s].calm = a; n[s].originRun = runOf(s); n[s].originId = n[s].id;
 	writeSeal(length)
-}
-
-inline sealAsReleased() {
-	printf("a released client of epoch %d seals server %d\n", e, s);
-	if :: has(exact_text) -> n[s].calm = 0; clearFormer() :: else fi;
-	n[s].sealId = n[s].id;
-	writeSeal(LONG)
 }
 
 inline renewOrigin() {
@@ -450,7 +439,6 @@ inline serve() {
 	:: step(votes || renews, hold())
 	:: step(votes && backed > 0 && n[s].key <= ahead(s), grantRival())
 	:: step(!sealed, seal())
-	:: step(may(RELEASED) && (FAULTY & 1 << s) && !sealedForReleased, events++; sealAsReleased())
 	:: step(votes && (n[s].originId != n[s].id || n[s].originRun != runOf(s)), renewOrigin())
 	:: step(inquires, inquire(); cutQuarantine())
 	:: step(inquires && may(LATE), events++; inquire())
@@ -510,7 +498,6 @@ active proctype world() {
 			if
 			:: mayUse -> serve()
 			:: step(!mayUse && backed > 0 && n[s].key > 0 && !has(copy_renews_not), hold())
-			:: step(!mayUse && !sealed && !assumed(ALL_COMPARE), sealAsReleased())
 			:: else
 			fi
 #else

@@ -2,7 +2,7 @@
  *
  * Mutual exclusion is taken from lock.pml, so attempts come one after another. Each may be given
  * up at any point. A grant takes a block of two numbers from a counter, which stores the block's end. The
- * lease has the first number. The second is left over for the next lease of the same Locker, if that is an older client.
+ * lease has the first number. The second is for a hand-over, which the model takes to follow every grant.
  *
  * A node without a counter goes on from its clock. Numbers are therefore times, and the model keeps them relative
  * to the true time NOW: every tick moves them down by PER_TICK. The library's numbers are microseconds, so attempts
@@ -18,9 +18,7 @@ mtype = {
 	write_back_most, /* the block is written back to a quorum */
 	block_end,       /* a counter stores the end of the block */
 	quarantine,      /* a node that forgot does not vote for a quarantine */
-	near_clocks,     /* a node refuses a write-back that is far ahead of its clock, and nodes whose clocks are far apart do not vote together */
-	leftover_stands, /* a leftover is used only if the counters of a quorum have not changed */
-	leftover_age     /* an attempt cannot win with a leftover that is a quarantine old */
+	near_clocks      /* a node refuses a write-back that is far ahead of its clock, and nodes whose clocks are far apart do not vote together */
 };
 
 #ifndef FORGETFUL
@@ -54,10 +52,7 @@ mtype:phase phase = idle;
 byte attempts;      /* in this tick */
 byte value;         /* the end of the block that is written back */
 byte ttlLeft;       /* of the open attempt */
-bool expects;       /* it is of the Locker that has the leftover */
-byte leftover;      /* the end of its block; 0 for none */
-byte leftoverYouth; /* ticks until it is a quarantine old */
-byte newest;        /* the fencing token of the last lease */
+byte newest;        /* the last fencing token in use: the end of the last lease's block */
 bool fell;
 
 #define SAFE !fell
@@ -77,63 +72,43 @@ inline restartWithClock(i, time) {
 
 /* An attempt (internal/core/fencing, internal/core/protocol/fence.go). */
 
-inline begin(withLeftover) {
-	printf("an attempt begins, with the leftover %d\n", (withLeftover -> leftover : 0));
-	phase = asking; attempts++; ttlLeft = TTL; expects = withLeftover
-}
+inline begin() { printf("an attempt begins\n"); phase = asking; attempts++; ttlLeft = TTL }
 
 inline clearAnswers() { for (k : 0 .. 2) { n[k].gave = 0; n[k].told = 0; n[k].raised = false } }
 
 inline endAttempt() {
-	if :: expects -> leftover = 0; leftoverYouth = 0 :: else fi; /* it is taken once */
-	phase = idle; value = 0; ttlLeft = 0; expects = false;
+	phase = idle; value = 0; ttlLeft = 0;
 	clearAnswers();
-	/* A counter that is behind its clock, and is no leftover, acts like none. Dropping it only saves states. */
+	/* A counter that is behind its clock acts like none. Dropping it only saves states. */
 	for (k : 0 .. 2) {
-		if :: n[k].counter + BLOCK <= n[k].clock && n[k].counter != leftover -> n[k].counter = 0 :: else fi
+		if :: n[k].counter + BLOCK <= n[k].clock -> n[k].counter = 0 :: else fi
 	}
 }
 
 inline tick() {
 	printf("a tick passes, and all numbers move down by %d\n", PER_TICK);
-	attempts = 0; countDown(ttlLeft); countDown(leftoverYouth);
-	age(value); age(leftover); age(newest);
+	attempts = 0; countDown(ttlLeft);
+	age(value); age(newest);
 	for (k : 0 .. 2) { age(n[k].counter); age(n[k].gave); countDown(n[k].quarantineLeft) }
-	if :: leftoverYouth == 0 && !expects -> leftover = 0 :: else fi;
 	if :: ttlLeft == 0 -> endAttempt() :: else fi
 }
 
 inline giveUp() { printf("the attempt is given up\n"); endAttempt() }
 
-/* acquire.lua; or, for a leftover, a plain look at the counter. */
+/* acquire.lua. */
 inline ask(i) {
-	if
-	:: expects && n[i].counter == leftover -> n[i].gave = leftover
-	:: else ->
-		n[i].gave = max(n[i].clock, n[i].counter + BLOCK);
-		n[i].counter = n[i].gave - (has(block_end) -> 0 : BLOCK - 1)
-	fi;
+	n[i].gave = max(n[i].clock, n[i].counter + BLOCK);
+	n[i].counter = n[i].gave - (has(block_end) -> 0 : BLOCK - 1);
 	n[i].told = n[i].clock;
 	printf("node %d gives the block that ends with %d\n", i, n[i].gave)
 }
 
-#define reuses (expects && (value == leftover || !has(leftover_stands)))
-#define number (reuses -> leftover : value - BLOCK + 1)
+#define number (value - BLOCK + 1)
 
 inline grant() {
-	if
-	:: !expects || leftoverYouth > 0 ->
-		printf("a lease has the fencing token %d, after %d\n", number, newest);
-		fell = number <= newest;
-		newest = number;
-		if
-		:: !reuses && (leftover == 0 || expects) ->
-			leftover = value; expects = false;
-			leftoverYouth = QUARANTINE - (TTL - ttlLeft) + (has(leftover_age) -> 0 : 1)
-		:: else /* of several Lockers the model follows one at a time */
-		fi
-	:: else -> printf("the leftover is too old\n")
-	fi;
+	printf("a lease has the fencing token %d, after %d, and its hand-over %d\n", number, newest, value);
+	fell = number <= newest;
+	newest = value;
 	endAttempt()
 }
 
@@ -145,7 +120,6 @@ inline settle(i, j) {
 	if
 	:: n[i].gave == n[j].gave || !has(write_back) -> grant()
 	:: else ->
-		if :: expects && value > leftover -> value = max(value, leftover + BLOCK) :: else fi;
 		printf("nodes %d and %d differ, so %d is written back\n", i, j, value);
 		phase = writingBack;
 		clearAnswers()
@@ -159,8 +133,6 @@ inline settle(i, j) {
 
 inline raise(i) { printf("node %d takes the write-back\n", i); n[i].counter = max(n[i].counter, value); n[i].raised = true }
 
-inline dropLeftover() { printf("the leftover is not used\n"); leftover = 0; leftoverYouth = 0 }
-
 #define mayAsk(i) (phase == asking && n[i].gave == 0 && n[i].quarantineLeft == 0)
 
 #define stepsAt(i) \
@@ -168,7 +140,7 @@ inline dropLeftover() { printf("the leftover is not used\n"); leftover = 0; left
 	:: step(maySettle(i, (i + 1) % 3), settle(i, (i + 1) % 3)) \
 	:: step(mayRaise(i), raise(i)) \
 	:: step(i < FORGETFUL, restart(i, 0)) \
-	:: step(i < FORGETFUL && leftover > 0, restart(i, leftover)) \
+	:: step(i < FORGETFUL && newest > 0, restart(i, newest)) \
 	:: step(i < WRONG_CLOCKS, restartWithClock(i, NOW - LATE * PER_TICK)) \
 	:: step(i < WRONG_CLOCKS, restartWithClock(i, NOW + PER_TICK)) \
 	:: step(i < WRONG_CLOCKS, restartWithClock(i, NOW + FAR))
@@ -176,9 +148,7 @@ inline dropLeftover() { printf("the leftover is not used\n"); leftover = 0; left
 active proctype world() {
 	do
 	:: step(true, tick())
-	:: step(phase == idle && attempts < ATTEMPTS, begin(false))
-	:: step(phase == idle && attempts < ATTEMPTS && leftover > 0, begin(true))
-	:: step(phase == idle && leftover > 0, dropLeftover())
+	:: step(phase == idle && attempts < ATTEMPTS, begin())
 	:: step(phase != idle, giveUp())
 	:: step(phase == writingBack && n[0].raised + n[1].raised + n[2].raised >= (has(write_back_most) -> 2 : 1), grant())
 	stepsAt(0) stepsAt(1) stepsAt(2)

@@ -1,8 +1,8 @@
 /* A quarantine on a server whose clock is set back, or whose successor's clock is behind.
  *
- * The quarantine key expires at a time of day, so the step lengthens it. New clients store a bound with the key, and cut the
- * key to that bound. They also end a quarantine that they have waited out by their own clock. Released clients know no bound:
- * one that finds enough time left keeps the key as it is, although it may need more than the bound.
+ * The quarantine key expires at a time of day, so the step lengthens it. Clients store a bound with the key, and cut the
+ * key to that bound. They also end a quarantine that they have waited out by their own clock.
+ * A bound counts only beside the seal with which it was written. Exclusion does not need that condition here.
  *
  * The claim: the node stays in quarantine for as long as any client that sealed it needs. The key stands for the ledger's
  * marker as well. No clock jumps forward, and two seals with a time never have the same text. */
@@ -12,8 +12,6 @@
 mtype = {
 	none,
 	stored_bound, /* a quarantine is cut to a stored bound, and not to the length that the reader would give it */
-	bound_of_seal, /* a bound holds only for the seal with which it was written */
-	seal_present, /* and not while that seal is missing */
 	bound_covers, /* a new bound covers what is left of the running quarantine */
 	waited_out,   /* a client ends a quarantine only after all the time that it has read */
 	read_of_seal  /* and only if the node still has the seal with which it read that time */
@@ -38,7 +36,7 @@ byte seal = TIMELESS;
 byte left;   /* by the server's clock */
 byte needed; /* in real time, by the client that needs most */
 
-/* The two copies of the bound; 0 if there is none. A released client that writes the key erases only the first. */
+/* The two copies of the bound; 0 if there is none. */
 #define IN_KEY 0
 #define IN_LEDGER 1
 byte bound[2], boundFor[2];
@@ -51,7 +49,7 @@ bool reached;
 #define SAFE (left >= needed && !reached)
 
 #define min(x, y) ((x) < (y) -> (x) : (y))
-#define isForSeal(i) (seal == MISSING -> !has(seal_present) : boundFor[i] == seal || !has(bound_of_seal))
+#define isForSeal(i) (seal != MISSING && boundFor[i] == seal)
 #define limit(i) (bound[i] > 0 && isForSeal(i) -> bound[i] : MOST)
 #define longest (has(stored_bound) -> min(limit(IN_KEY), limit(IN_LEDGER)) : SHORT)
 
@@ -72,14 +70,14 @@ inline storeBound(ticks) {
 }
 
 inline cut() {
-	printf("a new client cuts %d ticks to at most %d\n", left, longest);
+	printf("a client cuts %d ticks to at most %d\n", left, longest);
 	reached = REACH == CUT && left > longest || REACH == UNCUT && min(left, longest) > LONG;
 	left = min(left, longest)
 }
 
-/* With 0 ticks, this and sealReleased only correct the seal's time. */
-inline sealNew(ticks) {
-	printf("a new client seals, and needs %d ticks\n", ticks);
+/* With 0 ticks, this only corrects the seal's time. */
+inline writeSeal(ticks) {
+	printf("a client seals, and needs %d ticks\n", ticks);
 	left = max(min(left, longest), ticks);
 	needed = max(needed, ticks);
 	dateSeal();
@@ -87,16 +85,6 @@ inline sealNew(ticks) {
 	:: has(bound_covers) -> storeBound(left)
 	:: else -> storeBound(ticks)
 	fi
-}
-
-inline sealReleased(ticks) {
-	printf("a released client seals, and needs %d ticks\n", ticks);
-	if
-	:: left < ticks -> left = ticks; eraseBound(IN_KEY)
-	:: else
-	fi;
-	needed = max(needed, ticks);
-	dateSeal()
 }
 
 inline watch() {
@@ -107,15 +95,15 @@ inline watch() {
 
 #define hasWaited (watched != MISSING && wait == 0 && (watched == seal || !has(read_of_seal)))
 
-inline endNew() {
-	printf("a new client has waited, and ends the quarantine\n");
+inline endQuarantine() {
+	printf("a client has waited, and ends the quarantine\n");
 	left = 0;
 	eraseBound(IN_KEY); eraseBound(IN_LEDGER)
 }
 
 inline clearTime() { printf("a client has waited, and clears the seal's time\n"); seal = TIMELESS; watched = MISSING }
 
-inline rewriteTerm() { printf("a new client writes the same seal again\n"); left = min(left, longest); storeBound(left) }
+inline rewriteTerm() { printf("a client writes the same seal again\n"); left = min(left, longest); storeBound(left) }
 
 inline setBack() { printf("the clock is set back by a tick\n"); left++ }
 
@@ -129,16 +117,13 @@ active proctype world() {
 	do
 	:: step(true, tick())
 	:: step(left < MOST, setBack())
-	:: step(true, sealNew(SHORT))
-	:: step(true, sealNew(LONG))
-	:: step(seal != MISSING, sealNew(0))
-	:: step(true, sealReleased(SHORT))
-	:: step(true, sealReleased(LONG))
-	:: step(seal != MISSING, sealReleased(0))
+	:: step(true, writeSeal(SHORT))
+	:: step(true, writeSeal(LONG))
+	:: step(seal != MISSING, writeSeal(0))
 	:: step(seal != MISSING, rewriteTerm())
 	:: step(true, cut())
 	:: step(true, watch())
-	:: step(hasWaited, endNew())
+	:: step(hasWaited, endQuarantine())
 	:: step(hasWaited, clearTime())
 	:: step(true, evictSeal())
 	:: step(true, evictBound(IN_KEY))
