@@ -32,7 +32,7 @@ const (
 	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
 	RunHandedOn  Outcome = "handed on" // passed on by [Lease.Ticket]; the ticket or its redeemer still holds the lock
 	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark] was called, so the run does not count
-	RunUnknown   Outcome = "unknown"   // its client records no outcomes (docs/upgrading.md)
+	RunUnknown   Outcome = "unknown"   // the nodes have only its period, as in data of 0.2
 )
 
 // IsFailure reports whether the run failed or was lost. A lost run may have done its work all the same.

@@ -86,10 +86,7 @@ func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
-		// A crash marker has the token of the holder that wrote it, however many tickets have followed.
-		if s.Redeems != nil {
-			t.CrashMarker = s.Redeems.CrashMarker
-		} else if ld.hasCrashMarker {
+		if ld.hasCrashMarker {
 			t.CrashMarker = s.ID
 		}
 

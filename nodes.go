@@ -197,7 +197,6 @@ func Client(c *redis.Client) Node {
 //
 // [New] reports a *[ConfigError] for nil, for a Ring, and for a client with ClusterSlots. It also does so for a client of
 // redis.NewFailoverClusterClient with a DB or OnConnect, which hides its database: pass its options to [UniversalOptions].
-// If that client has a client-side cache, releases up to 0.7 locked in database 0; see docs/upgrading.md.
 func Universal(c redis.UniversalClient) []Node {
 	refuse := func(value, rule string) []Node { return []Node{{err: &ConfigError{"node", value, rule}}} }
 	switch inner := redisconn.Unwrap(c).(type) {

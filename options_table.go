@@ -57,7 +57,7 @@ const (
 	refused           // a ConfigError, even if the option is a default of the Locker
 	skipped           // a ConfigError if passed to the call; ignored if it is a default of the Locker
 	carried           // taken from the outer lease or the ticket; a ConfigError if it conflicts with that and is not the Locker's default
-	warned            // ignored, with a warning if passed to the call; no error, since released versions accept it
+	warned            // ignored, with a warning if passed to the call
 )
 
 // optionTable defines how each kind of call treats each option. In messages, option names the With function and what

@@ -173,7 +173,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if t.CrashMarker != "" {
 		origin.crashPause = r.opts.crashPause
 	}
-	if t.Run != "" || !t.Recorded { // a ticket of an older version does not say whether it belongs to a job
+	if t.Run != "" || !t.Recorded { // a ticket in data of 0.2 does not say whether it belongs to a job
 		origin.period = r.opts.period
 		origin.tick = r.opts.tick
 		origin.schedule = r.opts.schedule

@@ -211,7 +211,7 @@ const tickTolerance = time.Minute
 
 // whyOverdue returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
-	// The tokens of foreign clients and of earlier releases have no start time.
+	// The tokens of foreign clients have no start time.
 	if since.IsZero() {
 		return ""
 	}

@@ -74,7 +74,7 @@ func (a *Answer) Receipt() *Answer {
 	}
 }
 
-// hasSameRequest reports whether a and b belong to tries of one request. Earlier versions store and compare only Request.
+// hasSameRequest reports whether a and b belong to tries of one request. Data of 0.3 has only Request.
 func (a *Answer) hasSameRequest(b *Answer) bool {
 	sameParts := a.Multipart != "" && a.Multipart == b.Multipart
 	return a.Request == b.Request || sameParts
@@ -99,7 +99,7 @@ func (a *Answer) size() int {
 	return size
 }
 
-// replay sends a stored response. It removes cookies, which earlier versions stored.
+// replay sends a stored response. It removes cookies, which data of 0.2 has.
 func (a *Answer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), withoutCookies(a.Header))
 	w.Header().Set(ReplayedHeader, "true")

@@ -111,8 +111,9 @@ func TestARebuiltUploadGetsItsReceipt(t *testing.T) {
 	})
 }
 
-// Earlier versions know only the digest of the raw body, and exclude this one by the name of the lock.
-func TestAnUploadIsSharedWithEarlierVersions(t *testing.T) {
+// The name of the lock and the stored digests are fixed, since other releases share them. Data of 0.3 has only the digest
+// of the raw body.
+func TestAnUploadKeepsItsLockAndItsDigests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)
 		answers, first, rebuilt := httplock.NewMemory(time.Hour), form("a", field("x", "1")), form("b", field("x", "1"))

@@ -42,7 +42,7 @@ func (s *store) get(ctx context.Context, key string) (*Answer, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case answer != nil && isFinal(answer.Status): // earlier versions have stored 401 and 403, too
+	case answer != nil && isFinal(answer.Status): // data of 0.x has 401 and 403, too
 		return answer, nil
 	case waiting >= mostUnsaved:
 		return nil, errUnsaved

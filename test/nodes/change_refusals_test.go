@@ -101,7 +101,7 @@ var refusals = map[string]refusal{
 		func(t *testing.T, f *fleet) { cutMove(locktest.Commit, "0")(t, f); f.Mems[1].Kill(); f.Mems[2].Kill() }, reseal("345", 0), "counts as empty without the key",
 		retireAnd("0", func(f *fleet) error { return errors.Join(unseal("345")(f), f.Reseal("345", 0)) }), "345", 0,
 	},
-	"most of the new list dies during a move of an older version": {
+	"most of the new list dies during a move of release 0.2": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") },
 		func(f *fleet) error { return f.Undo("012", "345", 0, f.Nodes("45")...) }, "gone nodes 2 of 3: are too many", undo("012", "345", 0), "012", 0,
 	},
@@ -202,20 +202,20 @@ var refusals = map[string]refusal{
 	"the seal of a newer version": {
 		func(_ *testing.T, f *fleet) { f.Mems[3].Put(backend.SealPrefix+"lock:", "v9|?", 0) }, move("012", "345", 1), "a newer version wrote it", move("012", "456", 1), "456", 1,
 	},
-	"an older version has moved the list elsewhere": {
+	"release 0.2 has moved the list elsewhere": {
 		func(_ *testing.T, f *fleet) {
 			leaveSeals(f, "012", "retired", "3@1")
 			leaveSeals(f, "345", "strict", "3@1")
 		}, move("012", "678", 1), "was retired by a finished move to list version 1", nil, "345", 1,
 	},
-	"an older version is moving it elsewhere": {
+	"release 0.2 is moving it elsewhere": {
 		func(_ *testing.T, f *fleet) {
 			leaveSeals(f, "012", "moving", "3@1")
 			leaveSeals(f, "345", "strict", "3@1")
 		},
 		move("012", "678", 1), "shows nothing of it", move("012", "345", 1), "345", 1,
 	},
-	"an older version has closed only the old list": {
+	"release 0.2 has closed only the old list": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, move("012", "345", 1), "call UndoReconfigure", undoAndMove("012", "345", 1), "345", 1,
 	},
 	"or only one of its nodes": {
@@ -228,13 +228,13 @@ var refusals = map[string]refusal{
 		},
 		move("345", "012", 2), "call UndoReconfigure", undoAndMove("345", "012", 2), "012", 2,
 	},
-	"an older version is moving it to a longer list": {
+	"release 0.2 is moving it to a longer list": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "moving", "5@1") }, move("012", "678", 1), "give the list and the version", move("012", "01234", 1), "01234", 1,
 	},
-	"an older version has let it grow": {
+	"release 0.2 has let it grow": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "strict", "5@1") }, move("012", "01256", 1), "in force on other nodes already", move("01234", "01256", 2), "01256", 2,
 	},
-	"an older version has begun a Reseal": {
+	"release 0.2 has begun a Reseal": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "0", "void", "3") }, move("012", "345", 1), "repeat that command first", reseal("012", 0), "012", 0,
 	},
 }

@@ -24,7 +24,7 @@ import (
 
 type fleet = locktest.Fleet
 
-// leaveSeals puts a seal of an older version, which has no record, on some servers.
+// leaveSeals puts a seal without a record, as in data of 0.2, on some servers.
 func leaveSeals(f *fleet, servers, mode, list string) {
 	for _, server := range servers {
 		m := f.Mems[server-'0']

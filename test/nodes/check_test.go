@@ -699,7 +699,7 @@ func TestCheckWarnsIfNoReplicaCanBePromoted(t *testing.T) {
 	tellServer(t, replica, "config set replica-priority 0")
 	await(replica.Addr()+" has replica-priority 0 -> ", true)
 
-	// The users that earlier releases have printed lack this right.
+	// A user without this right gets no finding.
 	tellSentinels("acl setuser default -sentinel|replicas")
 	await("promote", false)
 	tellSentinels("acl setuser default +sentinel|replicas")

@@ -41,8 +41,7 @@ func (noRecorder) RecordPubSubMessage(context.Context, redis.ConnInfo, string, s
 func (noRecorder) RecordStreamLag(context.Context, time.Duration, redis.ConnInfo, string, string, string) {
 }
 
-// Following the usual advice alone would move the lock to the client's database, away from older releases.
-func TestClientOptions_RefusalSaysWhereOlderReleasesLocked(t *testing.T) {
+func TestClientOptions_RefusesAFailoverClientWhoseCacheHidesItsDB(t *testing.T) {
 	client := universalClient(t, redis.UniversalOptions{
 		MasterName: "main", Addrs: []string{redistest.Start(t, 1, redisproc.Options{})[0].Addr()},
 		DB: 2, RouteRandomly: true, ClientSideCacheConfig: &redis.ClientSideCacheConfig{},
@@ -51,6 +50,6 @@ func TestClientOptions_RefusalSaysWhereOlderReleasesLocked(t *testing.T) {
 	_, err := redlock.New(redlock.Universal(client))
 
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "releases up to 0.7 locked in database 0")
+	require.ErrorContains(t, err, "hides which database it uses")
 	require.ErrorContains(t, err, "redlock.UniversalOptions(")
 }

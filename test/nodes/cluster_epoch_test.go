@@ -40,7 +40,7 @@ func TestBucket_IsNotQuarantinedWhenItsMasterGetsOtherSlots(t *testing.T) {
 				lock(l, time.Second)
 				synctest.Wait()
 				term, _, _ := f.Mems[1].Get(cluster.BucketTags()[5] + backend.TermPrefix + locktest.DefaultPrefix)
-				require.True(t, strings.HasPrefix(term, "t1|9|"), "older clients would quarantine the bucket for the term %q", term)
+				require.True(t, strings.HasPrefix(term, "t1|9|"), "the term %q lacks the raised epoch", term)
 			})
 		})
 	}

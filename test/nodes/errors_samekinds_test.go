@@ -54,7 +54,7 @@ func kindsOf(err error) (names []string) {
 // locklessCall is a call that takes no lock.
 type locklessCall struct {
 	run func(context.Context, *redlock.Locker) error
-	// isRead marks a call whose error is a *QuorumError whenever it names failed nodes, as released programs expect.
+	// isRead marks a call whose error is a *QuorumError whenever it names failed nodes.
 	isRead bool
 }
 

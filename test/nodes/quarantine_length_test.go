@@ -140,8 +140,8 @@ func TestTicket_SurvivesABackup(t *testing.T) {
 	})
 }
 
-// The seal of an older client has no origin. The first newer one that locks adds it.
-func TestBackup_CausesNoQuarantineAfterAnOlderClientsSeal(t *testing.T) {
+// A seal in data of 0.2 has no origin. The first client that locks adds it.
+func TestBackup_CausesNoQuarantineAfterASealWithoutAnOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)

@@ -29,7 +29,7 @@
 //   - A dead ticket can no longer be redeemed, but its keys may still block the lock.
 //   - A node is eligible if it has answered and may vote. It is holding if it also has the writer's token at the lock's
 //     key, even if it refused the write because of a record that the writer had not seen.
-//   - An older client runs an earlier version of this library.
+//   - In data of 0.2, a run has only its marker, and a ticket has no record.
 //
 // docs/design/run-records.md explains the guarantees for jobs.
 package marker

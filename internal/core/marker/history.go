@@ -23,7 +23,7 @@ type Outcome string
 const (
 	Running   Outcome = "running"
 	Lost      Outcome = "lost"
-	Unknown   Outcome = "unknown"   // the run of an older client, which records no outcome
+	Unknown   Outcome = "unknown"   // a run that has only a marker, as in data of 0.2
 	HandedOn  Outcome = "handed on" // passed to another process in a ticket
 	Ended     Outcome = "ended"     // released without MarkDone or MarkFailed
 	Failed    Outcome = "failed"
@@ -81,7 +81,7 @@ func (r *Run) absorb(other *Run) {
 	}
 }
 
-// marker returns the value of the marker of r's period. Older clients read it too.
+// marker returns the value of the marker of r's period.
 func (r *Run) marker() string { return r.ID + " " + r.Label }
 
 // Limits on how much history is kept.

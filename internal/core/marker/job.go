@@ -400,7 +400,7 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 	}
 
 	for _, p := range j.periods() {
-		// An older client's run has only a marker. It joins the history, so that the reset also overrides that marker
+		// A run in data of 0.2 has only a marker. It joins the history, so that the reset also overrides that marker
 		// on a node that misses this write.
 		if j.find(p.run.ID) == nil {
 			p.run.Order = j.nextOrder()

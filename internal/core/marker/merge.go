@@ -43,7 +43,7 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 			continue
 		}
 
-		// An older client's run has no Order, so no run counts as newer than it.
+		// A run in data of 0.2 has no Order, so no run counts as newer than it.
 		isNewer := best.run != nil && best.run.Order > 0 && p.run.Order > best.run.Order
 		if best.run == nil || isNewer {
 			best = p
@@ -111,7 +111,7 @@ type TicketKeys struct {
 
 // TicketLeft returns for how long the ticket of token can still be redeemed on a majority, or 0 if it cannot. A change
 // finds the outstanding tickets with it. It reads the keys as ticket.lua does, but takes the replication ID from the
-// server and not from its seal. If no node has a record, an older client issued the ticket.
+// server and not from its seal. If no node has a record, the ticket is data of 0.2.
 func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 	recorded := slices.ContainsFunc(nodes, func(n TicketKeys) bool { return n.Record.Value != "" })
 	var lefts []time.Duration

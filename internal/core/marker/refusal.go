@@ -75,7 +75,7 @@ func (j *Job) hasWaitedPastPeriod(r *Run) bool {
 	return r.Rerun && j.calledAtNodes > 0 && j.calledAtNodes < periodEnd
 }
 
-// ageOf returns how long ago the run of p began. An older client's marker does not record the length of its period, so
+// ageOf returns how long ago the run of p began. Data of 0.2 does not record the length of a period, so
 // the caller's period is assumed. If more than that is left, the only evidence is the clock of the run's host.
 func (j *Job) ageOf(p period) time.Duration {
 	switch {

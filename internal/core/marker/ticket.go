@@ -103,7 +103,7 @@ type TicketState struct {
 }
 
 // Read returns the state of the ticket, after a failed attempt to redeem it or for a Sweeper. If needsRecord is set, a
-// key without a record does not count as a ticket. Otherwise it does: it may be an older client's ticket, or an offer
+// key without a record does not count as a ticket. Otherwise it does: it may be a ticket in data of 0.2, or an offer
 // that is still in flight.
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	// The error is not needed, since the state lists the nodes that have not answered.

@@ -107,7 +107,7 @@ func (v *view) periods() (all []period) {
 	return all
 }
 
-// runOf returns the run that a marker names. An older client writes only the marker, so its run is not in the history.
+// runOf returns the run that a marker names. Data of 0.2 has only the marker, so its run is not in the history.
 func (v *view) runOf(marker string) *Run {
 	id, label, _ := strings.Cut(marker, " ")
 	if r := v.find(id); r != nil {
@@ -192,7 +192,7 @@ func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s S
 		s.Period = all[0].run
 		s.Left = all[0].left
 
-		// An older client's run is not in the history.
+		// A run in data of 0.2 is not in the history.
 		if v.find(s.Period.ID) == nil {
 			s.Runs = append(s.Runs, *s.Period)
 		}

@@ -78,5 +78,5 @@ func (s *State) GiveAway() {
 
 // Redeem makes the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
-	s.Redeems = &token.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
+	s.Redeems = &token.Redemption{From: t.Token, NeedsRecord: t.Recorded}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // This file defines the record of a change (a Reseal, a Reconfigure or its undo, or a Retire), by which package change
-// resumes an interrupted command and detects a concurrent one. The record has a key of its own, because older clients
-// parse the seal and so the seal's format cannot be extended.
+// resumes an interrupted command and detects a concurrent one. The record has a key of its own, because every client
+// parses the seal, whose format cannot be extended.
 
 const changeFormat = "x1|"
 
@@ -60,7 +60,7 @@ func (c *Change) Text() string {
 }
 
 // ParseChange parses the record text from a node with the given seal. It returns nil if there is no valid record, or if
-// the record belongs to another seal, which happens because older versions write seals without a record. Clients
+// the record belongs to another seal, as in data of 0.2, whose seals come without one. Clients
 // rewrite a seal that is in force with a new time or replication ID, so for such a seal only the Spec must match.
 func ParseChange(text, seal string) *Change {
 	data, ok := strings.CutPrefix(text, changeFormat)

@@ -101,8 +101,7 @@ func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 	case o.OnConnect != nil:
 		return nil, diag.Wrong("node", "failover client", "has read routing and a DB or OnConnect, and so hides which database it uses; "+ClientAdvice)
 	case redisconn.HasOwnNewClient(o):
-		return nil, diag.Wrong("node", "failover client", "has read routing, a client-side cache and a DB, and so hides which database it uses; "+
-			"with such a client, releases up to 0.7 locked in database 0, so keep the lock there with DB 0, or stop all programs that have such a release first; "+ClientAdvice)
+		return nil, diag.Wrong("node", "failover client", "has read routing, a client-side cache and a DB, and so hides which database it uses; "+ClientAdvice)
 	}
 
 	opt := redisconn.ServerOptions(o)

@@ -96,7 +96,7 @@ func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name s
 	masters.SetErr(errUnread)
 	err := cmp.Or(conn.Run(ctx, masters), masters.Err())
 	if _, isRefused := errtype.As[redis.Error](err); isRefused {
-		return false, nil // the ACL that an older redlock acl printed does not allow SENTINEL MASTERS
+		return false, nil // locks work for a user who may not run SENTINEL MASTERS
 	}
 	if err != nil {
 		return false, Refusal(err)

@@ -88,7 +88,7 @@ func (w *Redis) askForReplicas(ctx context.Context, addr, name string, timeout t
 	replicas.SetErr(errUnread)
 	err = cmp.Or(conn.Run(ctx, master, replicas), master.Err(), replicas.Err())
 	if _, isRefused := errtype.As[redis.Error](err); isRefused {
-		return replicaView{}, nil // the ACL that an older redlock acl printed does not allow SENTINEL REPLICAS
+		return replicaView{}, nil // locks work for a user who may not run SENTINEL REPLICAS
 	}
 	if err != nil {
 		return replicaView{}, Refusal(err)

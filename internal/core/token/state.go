@@ -103,8 +103,7 @@ type Turn struct {
 // Redemption describes the ticket that an attempt redeems.
 type Redemption struct {
 	From        string // the token of the lease that issued the ticket
-	CrashMarker string // the lock's crash marker, which any further ticket must contain for older clients
-	NeedsRecord bool   // false for a ticket from a version that wrote no ticket record
+	NeedsRecord bool   // false for a ticket without a record, as in data of 0.2
 
 	// Won is set once the attempt has become a lease. Until then, its release restores the ticket instead of deleting the
 	// lock.

@@ -15,16 +15,16 @@ type Ticket struct {
 	Name        string `json:"n"`
 	Token       string `json:"t"`
 	Namespace   string `json:"p"`           // identifies the nodes, max TTL and prefix to which Name belongs
-	Group       string `json:"s,omitempty"` // a digest of the giver's group name; older versions write and read none
+	Group       string `json:"s,omitempty"` // a digest of the giver's group name; absent in data of 0.2
 	Bucket      string `json:"b,omitempty"` // the bucket of WithBucket
 	Fence       int64  `json:"f,omitempty"` // the highest fencing token that may have been used
-	CrashMarker string `json:"h,omitempty"` // the crash marker of WithCrashPause
+	CrashMarker string `json:"h,omitempty"` // the giver's token if the lock has a crash marker of WithCrashPause
 	Run         string `json:"r,omitempty"` // the ID of the job's run
 	Tick        int64  `json:"k,omitempty"` // the time for which that run was scheduled, in Unix milliseconds
 	Period      int64  `json:"d,omitempty"` // the period of that run, in ms
 
 	MinHold  int64 `json:"m,omitempty"` // the remainder of the giver's min hold, in ms
-	Recorded bool  `json:"g,omitempty"` // the nodes have a record of the ticket; older versions wrote none
+	Recorded bool  `json:"g,omitempty"` // the nodes have a record of the ticket; false in data of 0.2
 }
 
 // The text of a ticket is TicketKind, followed by the checksum and the JSON in base64.

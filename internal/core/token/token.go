@@ -28,7 +28,7 @@ func Dated(c clock.Source) func() string {
 }
 
 // Since returns the creation time of a token. It returns the zero Time for a token without one, such as those of other
-// libraries and of earlier versions.
+// libraries and in data of 0.1.
 func Since(token string) time.Time {
 	// Parse also accepts forms of other lengths, in which the variant is not at variantDigit.
 	u, err := uuid.Parse(token)
@@ -46,8 +46,8 @@ const (
 )
 
 // MarkLong returns a token of Dated in the form for a lease whose TTL exceeds the max TTL, and any other token
-// unchanged. Nothing else tells the key of such a lease from a ticket of release 0.2, which prevents a change of the
-// nodes.
+// unchanged. Nothing else tells the key of such a lease from one that prevents a change of the nodes
+// ([MayBeTicket]), or lets a later holder delete it ([IsLong]).
 func MarkLong(token string) string {
 	if !MayBeTicket(token) {
 		return token
@@ -64,7 +64,8 @@ func IsLong(token string) bool {
 	return !Since(token).IsZero() && strings.IndexByte(longVariant, token[variantDigit]) >= 0
 }
 
-// MayBeTicket reports whether a long key with this value, and without a ticket record, may be a ticket of release 0.2.
+// MayBeTicket reports whether a long key with this value, and without a ticket record, counts as a ticket. It may be
+// a long lock of package redsync, or a ticket in data of 0.2.
 func MayBeTicket(token string) bool {
 	return !Since(token).IsZero() && strings.IndexByte(usualVariant, token[variantDigit]) >= 0
 }

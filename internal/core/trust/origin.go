@@ -14,7 +14,7 @@ import (
 // This file determines why a seal is stale, so that a node is quarantined only for what it may have lost. A new
 // replication ID can mean a restart, a promotion, or merely a first replica, which loses nothing. A backup tool that
 // connects as a replica has the same effect. The origin, a key stored with the seal, has the facts that distinguish
-// these cases. Without an origin (older clients write none), the worst is assumed.
+// these cases. Without an origin (data of 0.2 has none), the worst is assumed.
 
 // originFormat is the version tag at the start of an origin's text.
 const originFormat = "o1"
@@ -25,7 +25,7 @@ type origin struct {
 	replid string // the replication ID that the process was last seen with
 	seal   string
 
-	// The remaining fields apply only to that exact seal text, because an older client may have begun another quarantine.
+	// The remaining fields apply only to that exact seal text, because another seal may have begun another quarantine.
 	oldMasterStopped bool          // no replaced master still grants locks, so the short quarantine is enough
 	former           former        // the replaced master, if its evidence may shorten the quarantine (inquiry.go)
 	spared           time.Duration // the part of the long quarantine that had passed before the seal was written (spared.go)
@@ -39,7 +39,7 @@ type former struct {
 }
 
 // text returns o1|run_id|replid|oldMasterStopped|former run_id|former evictions|former epoch|seal. In place of false
-// there may be the spared milliseconds, which older clients read as false. In docs/design/formats.md and the names of
+// there may be the spared milliseconds. In docs/design/formats.md and the names of
 // mutants, oldMasterStopped is called "calm".
 func (o origin) text() string {
 	stopped := strconv.FormatBool(o.oldMasterStopped)
@@ -156,7 +156,7 @@ func (n *State) originText(o origin, text string) string {
 
 // originOf returns the stored origin if it belongs to exactly this seal text, and the zero origin otherwise.
 func (n *State) originOf(text string) origin {
-	// An older client writes a new seal and leaves the origin, which then describes an earlier quarantine.
+	// In data of 0.2, a seal may stand beside an origin that describes an earlier quarantine.
 	if n.origin.seal != text { //mutant:AnyOrigin false
 		return origin{}
 	}

@@ -197,7 +197,7 @@ func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
 	at := n.members.sealTime(now) + extra
 	length := n.quarantineOf(*cause) + extra
 	if n.isSparedWhole(*cause) {
-		// Without a timestamp, older clients do not wait either.
+		// Without a timestamp, other clients do not wait either (checkSealAge).
 		at = 0
 		length = 0
 	}

@@ -73,7 +73,7 @@ func (w *watched) seenFor(now clock.Instant) time.Duration {
 }
 
 // limitAge returns the age that the sentinels report for the address, or less if another process had the address since.
-// A seal from before that, as an older version of the client writes it, then proves nothing (unprovenFor).
+// A seal from before that then proves nothing (unprovenFor).
 func (w *watched) limitAge(age time.Duration, now clock.Instant) time.Duration {
 	if !w.tookAddress { //mutant:AgeOfAddress true
 		return age

@@ -145,7 +145,6 @@ func TestAnswersThatExpiredMakeRoom(t *testing.T) {
 	require.Equal(t, 201, a.Status, "the key's new answer is not displaced with its old one")
 }
 
-// Earlier versions needed no other commands.
 func TestAUserWithOnlyGetAndSet(t *testing.T) {
 	admin := newClient(t)
 	require.NoError(t, admin.Do(t.Context(), "ACL", "SETUSER", "shop", "on", ">secret", "~*", "+get", "+set").Err())
@@ -225,7 +224,7 @@ func TestAWrongPasswordIsNamed(t *testing.T) {
 	require.ErrorContains(t, err, "WRONGPASS")
 }
 
-// Earlier versions stored cookies and a 401, too.
+// Data of 0.x has cookies and a 401, too.
 func TestAnswersOfEarlierVersions(t *testing.T) {
 	client := newClient(t)
 	l, _ := redlocktest.NewLocker(t, 1)

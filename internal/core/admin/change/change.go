@@ -132,7 +132,7 @@ func (c *change) move(from *nodeset.Set) carry.Move {
 	m := carry.Move{From: from, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	m.StartsLedgers = c.entersCacheMode()
 
-	// The old seal is unknown if an older release has closed all nodes, since it wrote no record.
+	// The old seal is unknown if no closed node has a record, as in data of 0.2.
 	if c.was.Mode == "" {
 		m.N = c.oldList().N
 		m.MaxTTL = maxTTLOf(c.quarantine)

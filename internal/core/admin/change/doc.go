@@ -18,6 +18,6 @@
 //     for an undo is the old list. The other list is the old one of a Reconfigure, or the new one of an undo.
 //   - A move is a Reconfigure. A run is one execution of a command, and a pass is one write to each of its sites. A
 //     later run can resume an interrupted one, by the record that each write leaves beside the seal (seal.Change).
-//     Older releases wrote no record.
+//     Data of 0.2 has no record.
 //   - A seal is written only if the site still has the expected values. Otherwise the answer is backend.Other.
 package change

@@ -285,7 +285,7 @@ func (c *change) wasMovedHere(p *participant) bool {
 	return c.op == opMove && p.inOther && p.isMovedOut() && p.seal.List == c.set.List
 }
 
-// judgeUnrecorded judges a seal that was closed by a move or an undo of an older release. Such a seal has no record,
+// judgeUnrecorded judges a seal that was closed by a move or an undo in data of 0.2. Such a seal has no record,
 // and shows only the size and the version of its list. If this command's new list shows no trace of the move, either
 // all writes to it failed, or the move went to other nodes, which may grant locks by now. Only the operator knows which.
 func (c *change) judgeUnrecorded(p *participant) error {
@@ -406,7 +406,7 @@ func (c *change) listsOf(p *participant) []seal.List {
 		switch {
 		case same && !q.isClosed(),
 			same && c.isOld(q),
-			// A node that an older release has closed shows no earlier seal, and is trusted to belong to the list in
+			// A closed node in data of 0.2 shows no earlier seal, and is trusted to belong to the list in
 			// which the command names it.
 			unrecorded && c.isOld(q),
 			unrecorded && p.isOpened() && q.stays,
@@ -442,7 +442,7 @@ func (c *change) hasMajority(l seal.List) bool {
 		case isServing(p):
 			return true
 		case p.record == nil:
-			return c.wasMovedHere(p) // an older release recorded no successor
+			return c.wasMovedHere(p) // data of 0.2 names no successor
 		}
 		return p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)
 	})
@@ -487,7 +487,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil // no move has closed a node, so there is nothing to reopen
 	case c.count((*participant).isOpened) == 0, c.count(c.blocksFinish) > 0,
-		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older release opened the list, and copied no state
+		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // in data of 0.2, a list is opened without a copy of the state
 		return false, nil
 	}
 

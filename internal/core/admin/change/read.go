@@ -47,7 +47,7 @@ func (p *participant) isRetired() bool { return p.seal.Mode == seal.Retired }
 // isOpened reports whether p already has the seal that the change would give it.
 func (p *participant) isOpened() bool { return p.stays && p.seal.Spec == p.voter().Spec() }
 
-// isMovedOut reports whether p was retired by a move. Seals of older releases do not distinguish that from Retire.
+// isMovedOut reports whether p was retired by a move. Data of 0.2 does not distinguish that from Retire.
 func (p *participant) isMovedOut() bool { return p.isRetired() && !p.hasPhase(seal.ByHand) }
 
 // hasPhase reports whether p has a change record in the given phase.

@@ -39,7 +39,7 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 			fmt.Sprintf("cut that to %v with %s", left, cutter))
 	case left > long+backend.NoticeableStep:
 		r.add(Problem, what+", which is more than these settings need: either it covers the leases of an earlier, higher max TTL, "+
-			"or its clock was set back and no client can tell by how much, as after a seal by redlock 0.5 or older",
+			"or its clock was set back and no client can tell by how much, as when the seal was evicted",
 			fmt.Sprintf("wait, if a lease of a higher max TTL may still be held; otherwise cut it to %v: %s", long, cutAdvice(s, i, long)))
 	default:
 		r.add(Problem, what, "wait")

@@ -64,8 +64,7 @@ func oneVote(opt goredis.ClusterOptions) ([]redlock.Node, error) {
 	if opt.ClusterSlots != nil {
 		return nil, &redlock.ConfigError{
 			What: "pool", Value: "client with ClusterSlots",
-			Rule: "hides which servers it talks to; with such a client, releases up to 0.7 locked on the Cluster at its Addrs, " +
-				`so keep the lock there with redsync.Address("redis+cluster://HOST1,HOST2?votes=1"), or stop all programs that have such a release first`,
+			Rule: `hides which servers it talks to; if they are a Cluster, give redsync.Address("redis+cluster://HOST1,HOST2?votes=1")`,
 		}
 	}
 

@@ -70,7 +70,7 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
 
-	// An older client's ticket has no record, and shows only in the lock's own key.
+	// A long lock of package redsync, or a ticket in data of 0.2, has no record. It shows only in the lock's own key.
 	q := nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(prefix) + "*"}
 	if tickets && guessesTickets(prefix) {
 		q = inv.searchWithLocks(match)
