@@ -669,7 +669,7 @@ func TestCarryCount_CountsJobsPausesTicketsAndCounters(t *testing.T) {
 	})
 }
 
-// Every key with the prefix may be a ticket. Other people's values stay on the server, and an older client's ticket is found.
+// Every key with the prefix may be a ticket. Other people's values stay on the server, and a ticket without a record is found.
 func TestAChangeFetchesNoLargeValue(t *testing.T) {
 	const keys, size = 200, 50_000
 	a := locktest.StartACL(t, 1)
