@@ -25,6 +25,7 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/redsync"
 )
 
 // What a change of the nodes takes along, and what it is refused for.
@@ -416,6 +417,23 @@ func TestAChangeIsRefusedWhileATicketStands(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The holder trusts the whole hour, and the new list would grant the lock after one quarantine.
+func TestAChangeIsRefusedWhileALongMutexIsHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := otherServers()
+		m := redsync.Over(c.start(t)).NewMutex("x", redsync.WithExpiry(time.Hour))
+		require.NoError(t, m.Lock())
+
+		_, err := c.change(t)
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "release it first")
+
+		_, err = m.Unlock()
+		require.NoError(t, err)
+		c.changed(t)
+	})
 }
 
 func TestReconfigure_TellsValidTicketsFromOtherKeys(t *testing.T) {

@@ -70,7 +70,7 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
 
-	// A long lock of package redsync, or a ticket in data of 0.2, has no record. It shows only in the lock's own key.
+	// A long lock of package redsync has no record, and shows only in the lock's own key. So does a ticket of 0.2.
 	q := nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(prefix) + "*"}
 	if tickets && guessesTickets(prefix) {
 		q = inv.searchWithLocks(match)

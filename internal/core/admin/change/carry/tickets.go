@@ -22,8 +22,10 @@ import (
 
 // ticket is a possible ticket: a token that has a ticket record or, if the prefix is not empty, whose key outlasts the
 // max TTL.
-// The second kind is a long lock of package redsync, or a ticket in data of 0.2. Only a digit of the token tells these
-// from a long lease (see token.MayBeTicket).
+//
+// A long lock of package redsync has to count as one. Its holder trusts the whole expiry, which the quarantine of the new
+// list does not outlast, so a change would let a second holder in. A lease with a long TTL trusts only the max TTL, and a
+// digit of its token exempts it (see token.MayBeTicket).
 type ticket struct{ name, token string }
 
 // maxTicketLife exceeds the lifetime of any ticket, even on a clock that was set back a little.
@@ -57,7 +59,7 @@ func (inv *inventory) searchWithLocks(match func(name string) bool) nodeset.Sear
 
 var peekScript = scripts.Load("peek")
 
-// peek returns the script that reads a key if its TTL suggests a ticket without a record.
+// peek returns the script that reads a key if its TTL exceeds the max TTL.
 // After the max TTL was lowered, leases with the earlier one may exist while the site's quarantine runs. Their last
 // renewal outlasts that quarantine, so the threshold is raised.
 func (inv *inventory) peek(at site) *backend.Evaluation {
