@@ -33,10 +33,6 @@ type Status struct {
 	// Shared lists the tokens of the readers (AcquireShared) that a quorum of the nodes has, sorted, or is nil. If
 	// there are readers, Token is "".
 	Shared []string
-	// Queue has an item for each caller that waits with [WithFair], up to 1 000. It begins with the first caller of each
-	// process, in queue order, written as its [Waiting.ID], a space and its label. The other callers follow as bare IDs,
-	// because the nodes know only how many there are.
-	Queue []string
 	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
 	// time. It is zero if the token has no time, like those of other libraries. A hand-over keeps Token and Since, so
 	// Since may include up to eight earlier holds of at most a second each ([Lease.Release]).
@@ -63,8 +59,8 @@ type NodeStatus struct {
 	Type string
 	// Shared lists the tokens of the readers on this node, sorted.
 	Shared []string
-	// Reserved is the waiter for which a release has reserved the lock, in the form of [Status.Queue]. Nobody holds
-	// the lock then.
+	// Reserved is the waiter for which a release has reserved the lock, as its [Waiting.ID] and, after a space, any
+	// label. Nobody holds the lock then.
 	Reserved    string
 	Quarantined bool
 	Err         error // why the node did not answer
@@ -94,9 +90,6 @@ type Waiting struct {
 	Fair    bool   // the callers wait with [WithFair]
 }
 
-// maxQueueListed limits the length of Status.Queue.
-const maxQueueListed = 1000
-
 // setWaiters sets the fields of s that describe the waiters.
 func (s *Status) setWaiters(states []*inspect.State, need int) {
 	var all []inspect.Waiter
@@ -104,18 +97,6 @@ func (s *Status) setWaiters(states []*inspect.State, need int) {
 
 	for _, w := range all {
 		s.Waiting = append(s.Waiting, Waiting(w))
-		if w.Fair {
-			s.Queue = append(s.Queue, w.String())
-		}
-	}
-
-	// The nodes know only the first caller of each process, and how many follow. Those are listed as bare IDs.
-	for _, w := range all {
-		if w.Fair {
-			room := maxQueueListed - len(s.Queue)
-			otherCallers := max(0, min(w.Callers-1, room))
-			s.Queue = append(s.Queue, slices.Repeat([]string{w.ID}, otherCallers)...)
-		}
 	}
 }
 

@@ -176,9 +176,6 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 		}
 
 	case backend.Release, node.OpRecheck:
-		if a.Reply != nil && a.Reply.Woken { // the release has woken a waiter of an older version of this library
-			ld.l.lines.RecordLegacyWakeUp(&ld.inLine)
-		}
 		if outcome := ld.state.RecordRelease(i, c.Seq, a); outcome != protocol.ReleaseOpen && ld.result == protocol.ReleaseOpen {
 			ld.result = outcome
 			ld.signal()

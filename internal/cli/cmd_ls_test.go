@@ -101,7 +101,7 @@ func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 		want []string
 	}{
 		"with all that is known": {
-			redlock.Status{Name: "a", Held: true, Token: "t", Label: "me", TTL: 3210 * time.Millisecond, Since: since, Waiting: waiting, Queue: []string{"q.1 x"}},
+			redlock.Status{Name: "a", Held: true, Token: "t", Label: "me", TTL: 3210 * time.Millisecond, Since: since, Waiting: waiting},
 			[]string{"a", "2026-12-23 04:03:36", "1m30s", "3.2s", "201, for 1m30s", "me", "web\x1b[2J\u202e1 (200 callers), then 1 more"},
 		},
 		"of another library":      {redlock.Status{Name: "a", Held: true, Token: "t\x1b[2J", TTL: -1}, []string{"a", "-", "-", "for ever", "-", "no label, token t\x1b[2J"}},
@@ -121,7 +121,7 @@ func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 // Scripts assume that every lock in the JSON field "held" is held.
 func TestLsKeepsLocksWithoutAHolderApart(t *testing.T) {
 	w := redlock.Waiting{Process: "p", ID: "p.1", Label: "me", Since: time.Unix(0, 0), Callers: 3, Fair: true}
-	text, err := json.Marshal(locksAt([]redlock.Status{{Name: "a", Held: true, Token: "t"}, {Name: "b", Waiting: []redlock.Waiting{w}, Queue: []string{"p.1 me"}}}, time.Now()))
+	text, err := json.Marshal(locksAt([]redlock.Status{{Name: "a", Held: true, Token: "t"}, {Name: "b", Waiting: []redlock.Waiting{w}}}, time.Now()))
 	require.NoError(t, err)
 	require.JSONEq(t, `{"held": [{"name": "a", "token": "t", "left": "0s", "left_ms": 0, "waiting": [], "callers": 0}], "awaited": [{"name": "b", "callers": 3,
 		"waiting": [{"process": "p", "id": "p.1", "label": "me", "since": "1970-01-01T00:00:00Z", "callers": 3, "fair": true}]}]}`, string(text))
@@ -149,7 +149,7 @@ func TestInspectNamesEachLabelOnce(t *testing.T) {
 	now := time.Now()
 	s := redlock.Status{
 		Name: "a", Known: true, Held: true, Token: "t\x1b", Label: "holder\u202e1",
-		Waiting: []redlock.Waiting{{ID: "p.1", Label: "web\x1b1", Callers: 200, Since: now}, {ID: "q.1", Label: "web 2", Callers: 2, Shared: true, Since: now}, {Process: "old", Callers: 1, Since: now}},
+		Waiting: []redlock.Waiting{{ID: "p.1", Label: "web\x1b1", Callers: 200, Since: now}, {ID: "q.1", Label: "web 2", Callers: 2, Shared: true, Since: now}, {Process: "r", ID: "r.1", Callers: 1, Fair: true, Since: now}},
 		Nodes:   []redlock.NodeStatus{{Node: "n1", Type: "string", Token: "t\x1b"}, {Node: "n2", Type: "string", Reserved: "p.1 web\x1b1"}},
 	}
 	out := describe(s)
@@ -165,9 +165,9 @@ NODE  HOLDER  LEFT  NOTE
 n1    t\x1b   0s
 n2    -             reserved for the waiter in place 1
 
-PLACE  CALLERS  KIND          FOR  WAITER
-1      200      plain         0s   web\x1b1
-2      2        reader        0s   web 2
--      1+       older client  0s   no label, process old
+PLACE  CALLERS  KIND    FOR  WAITER
+1      200      plain   0s   web\x1b1
+2      2        reader  0s   web 2
+3      1        fair    0s   no label, process r
 `, b.String())
 }

@@ -212,8 +212,7 @@ func (snap snapshot) totals() (held, waiting, callers int) {
 		waiting += s.Unlisted
 		callers += s.Unlisted
 		for _, w := range s.Waiting {
-			// The plain waiters of older clients have no ID, so their entries cannot be matched.
-			if w.ID == "" || !seen[w.ID] {
+			if !seen[w.ID] {
 				seen[w.ID] = true
 				waiting++
 				callers += w.Callers

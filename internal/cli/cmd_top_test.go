@@ -88,8 +88,8 @@ func TestTopPutsTheMostContendedLockFirst(t *testing.T) {
 }
 
 func TestTopCountsAWaiterForSeveralLocksOnce(t *testing.T) {
-	both, older := redlock.Waiting{ID: "p.1", Callers: 5}, redlock.Waiting{Process: "old", Callers: 1}
-	k := snapshot{locks: []redlock.Status{{Held: true, Waiting: []redlock.Waiting{both, older}}, {Waiting: []redlock.Waiting{both, older}, Unlisted: 10}}}
+	both, one, other := redlock.Waiting{ID: "p.1", Callers: 5}, redlock.Waiting{ID: "q.1", Callers: 1}, redlock.Waiting{ID: "q.2", Callers: 1}
+	k := snapshot{locks: []redlock.Status{{Held: true, Waiting: []redlock.Waiting{both, one}}, {Waiting: []redlock.Waiting{both, other}, Unlisted: 10}}}
 	held, waiting, callers := k.totals()
 	require.Equal(t, []int{1, 13, 17}, []int{held, waiting, callers})
 }

@@ -23,7 +23,7 @@ type waitersJSON struct {
 // waitingJSON is redlock.Waiting.
 type waitingJSON struct {
 	Process string    `json:"process"`
-	ID      string    `json:"id,omitempty"`
+	ID      string    `json:"id"`
 	Label   string    `json:"label,omitempty"`
 	Since   time.Time `json:"since"`
 	Callers int       `json:"callers"`
@@ -115,22 +115,15 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 	rows := [][]string{{"PLACE", "CALLERS", "KIND", "FOR", "WAITER"}}
 	for i, w := range s.Waiting {
-		place := strconv.Itoa(i + 1)
-		count := strconv.Itoa(w.Callers)
 		kind := "plain"
 		switch {
-		// An older client's plain waiter has no place in the queue, and does not report its number of callers.
-		case w.ID == "":
-			place = "-"
-			count = "1+"
-			kind = "older client"
 		case w.Shared:
 			kind = "reader"
 		case w.Fair:
 			kind = "fair"
 		}
 
-		rows = append(rows, []string{place, count, kind, age(w.Since, now), b.label(waiterName(w))})
+		rows = append(rows, []string{strconv.Itoa(i + 1), strconv.Itoa(w.Callers), kind, age(w.Since, now), b.label(waiterName(w))})
 	}
 	return rows
 }

@@ -89,7 +89,7 @@ func TestMoveToTakesWholeKeysOfAPrefix(t *testing.T) {
 	from, to := newBench(t), newBench(t)
 	to.StepClock(time.Hour)
 	from.Put("{a}lock", "token", time.Second)
-	from.RegisterWaiter("{a}waiters", "channel", time.Minute)
+	from.PutMember("{a}waiters", "channel", time.Minute)
 	from.Put("{b}lock", "token", time.Second)
 	from.MoveTo(to.Node, "{a}")
 	require.Equal(t, []string{"{b}lock"}, from.Keys())

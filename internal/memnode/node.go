@@ -152,6 +152,25 @@ func (n *Node) Put(key, value string, ttl time.Duration) { n.putEntry(key, entry
 // PutList sets a key that is a list, without a TTL.
 func (n *Node) PutList(key string) { n.PutType(key, "list", 0) }
 
+// PutMember adds member to the sorted set at key, with the score 0, and sets the key's TTL.
+func (n *Node) PutMember(key, member string, ttl time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+
+	// Both fail on a replica, as they do on a server.
+	_, _ = client{Node: n}.do([]string{"zadd", key, "0", member})
+	_, _ = client{Node: n}.do([]string{"pexpire", key, backend.Millis(ttl)})
+}
+
+// DeleteMember removes member from the sorted set at key.
+func (n *Node) DeleteMember(key, member string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+	_, _ = client{Node: n}.do([]string{"zrem", key, member}) // fails on a replica, as it does on a server
+}
+
 // PutType sets a key of a type that the lock never writes, such as "hash". A ttl of 0 means no TTL.
 func (n *Node) PutType(key, kind string, ttl time.Duration) { n.putEntry(key, entry{other: kind}, ttl) }
 

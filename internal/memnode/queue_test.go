@@ -18,6 +18,7 @@ func poll(who string, number int64, lease time.Duration) backend.Call {
 func TestAPollAfterItsWaitHasTheTurn(t *testing.T) {
 	pause := poll("", 0, 0)
 	pause.Op, pause.TTL = backend.Yield, time.Second
+	pause.CounterKey = "t"
 	for _, before := range []backend.Call{poll("dead.1w", 1, time.Second), pause} {
 		b := newBench(t)
 		b.do(before)

@@ -5,41 +5,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
-
-// RegisterWaiter simulates an older client's waiter. It appends channel to the list at wakeKey unless it is already there,
-// and extends the list's TTL to at least ttl.
-func (n *Node) RegisterWaiter(wakeKey, channel string, ttl time.Duration) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.tick()
-	waiters := n.setAt(wakeKey)
-	since, known := waiters.scores[channel]
-	if !known {
-		since = n.micros
-		for _, m := range waiters.sorted { // on a real server a script takes more than a microsecond
-			since = max(since, m.score+1)
-		}
-	}
-	c := client{Node: n}
-	_, err := c.do([]string{"zadd", wakeKey, strconv.FormatInt(since, 10), channel}) // fails on a replica, or for a key of another type
-	if err == nil && n.pttl(wakeKey) < ttl.Milliseconds() {
-		_, _ = c.do([]string{"pexpire", wakeKey, strconv.FormatInt(ttl.Milliseconds(), 10)})
-	}
-}
-
-// Unlist removes an older client's waiter from the list at wakeKey.
-func (n *Node) Unlist(wakeKey, channel string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.tick()
-	_, _ = client{Node: n}.do([]string{"zrem", wakeKey, channel}) // as in RegisterWaiter
-}
 
 func cmdPublish(c client, args []string) (backend.Value, error) {
 	receivers := 0

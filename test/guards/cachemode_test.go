@@ -62,7 +62,7 @@ func (c cache) run(call backend.Call) *backend.Reply {
 
 func (c cache) addStrayReader(ttl time.Duration) {
 	queue := backend.Queue{QueueKey: backend.QueuePrefix + lockKey, EndsKey: backend.EndsPrefix + lockKey}
-	c.run(backend.Call{Op: backend.Acquire, Key: lockKey, ClaimKey: backend.ClaimPrefix + lockKey, Shared: true, Token: "stray", TTL: ttl, Queue: queue})
+	c.run(backend.Call{Op: backend.Acquire, Key: lockKey, Shared: true, Token: "stray", TTL: ttl, Queue: queue})
 }
 
 // secondHolder tries x, and reports a violation if that succeeds while held is valid.

@@ -32,7 +32,7 @@ func scenarioLateWrite(t *testing.T) string {
 	})
 }
 
-// scenarioUnrecordedRival is scenarioLateWrite with a move by an older release, which writes no record.
+// scenarioUnrecordedRival is scenarioLateWrite with a move that leaves no record, as in data of 0.x.
 func scenarioUnrecordedRival(t *testing.T) string {
 	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
 		_ = f.Meanwhile(locktest.Close, func() {

@@ -30,7 +30,7 @@ var offPath = []mutant.Mutant{
 	"HastyBurial", "NobodyGoesOn", "AllGoOn", "FightsReservations",
 
 	// A waiter is late, or out of turn.
-	"NoPassOn", "ReadersPass", "ArrivalTicket", "NoLeave", "NoStandBack", "NoYield", "OlderIgnored", "NoNotify",
+	"NoPassOn", "ReadersPass", "ArrivalTicket", "NoLeave", "NoStandBack", "NoYield", "NoNotify",
 	"InheritedNumber", "KeepsPlace", "HopelessFirst", "DepartedTurn", "AskerBehind", "NoPrune", "NoPoll", "FreshTicket",
 	"EndlessGather", "NoGather",
 

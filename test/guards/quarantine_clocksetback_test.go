@@ -48,7 +48,7 @@ func scenarioEndedUnwaited(t *testing.T) string {
 	return setBackInALongerQuarantine(t, func(*memnode.Node) {})
 }
 
-// scenarioBoundOfAnotherSeal leaves the key as an older operator does, who finds enough time left.
+// scenarioBoundOfAnotherSeal has a new seal beside the key of the earlier one, as data of 0.x may.
 func scenarioBoundOfAnotherSeal(t *testing.T) string {
 	return setBackInALongerQuarantine(t, func(n *memnode.Node) {
 		n.Put(backend.QuarantinePrefix+locktest.DefaultPrefix, "3010|v1|strict|1|1000|0|1|"+n.Replid(), time.Hour)

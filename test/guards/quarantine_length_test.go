@@ -63,14 +63,14 @@ func scenarioPolicySetRight(t *testing.T) string {
 
 // An eviction is no reason to wait for an old master, and none to stop waiting for one.
 
-func scenarioOlderClientSeals(t *testing.T) string {
+func scenarioSealWithoutOrigin(t *testing.T) string {
 	return playPause(t, trust.Sentinel, func(s *shard) *redlock.Locker {
 		s.evicts(s.a, "other")
 		s.goesOn(s.a, 1)
 		s.c.TakeOver(s.a.Snapshot())
 		calm, _, _ := s.c.Get(originKey)
 		s.tries(s.client(s.c, 2))
-		s.c.Put(originKey, calm, 0) // as a client leaves it that writes none
+		s.c.Put(originKey, calm, 0) // data of 0.x: the seal was written without an origin
 		s.evicts(s.c, quarantineKey)
 		return s.client(s.c, 2)
 	})

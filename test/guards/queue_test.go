@@ -182,7 +182,7 @@ func scenarioFreshTicket(t *testing.T) string {
 func scenarioReleaseDeletes(t *testing.T) string {
 	return queueScenario(t, func(t *testing.T, _ []*memnode.Node, a, b, _ *redlock.Locker) string {
 		held := hold(t, a, "x")
-		locktest.EnqueueDeadWaiter(t, b, "slow.1", 1)
+		locktest.EnqueueDeadWaiter(t, b, "slow.1f", 1)
 		require.NoError(t, held.Release(t.Context()))
 		_, err := b.TryAcquire(t.Context(), "x")
 		return unless(err != nil, "somebody got in before the first of the queue")
@@ -340,19 +340,6 @@ func tryLater(t *testing.T, l *redlock.Locker) <-chan *redlock.Lease {
 	lease, _ := l.TryAcquire(t.Context(), "x")
 	got <- lease
 	return got
-}
-
-// scenarioOlderWaiter: an older client's waiter has waited for longest, and the queue is never empty.
-func scenarioOlderWaiter(t *testing.T) string {
-	return queueScenario(t, func(t *testing.T, mems []*memnode.Node, a, b, c *redlock.Locker) string {
-		held := hold(t, a, "x")
-		mems[0].RegisterWaiter(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
-		first := join(t.Context(), b.Acquire)
-		require.NoError(t, held.Release(t.Context()))
-		join(t.Context(), a.Acquire)
-		require.True(t, isServed(first, moment))
-		return unless(isServed(tryLater(t, c), moment), "newer clients pass the lock among themselves")
-	})
 }
 
 // scenarioNoNotify: a caller waits for a semaphore, and one of the permits is released.

@@ -167,10 +167,6 @@ func TestAcquireShared_StarvesNoWriter(t *testing.T) {
 			require.Less(t, time.Since(began), waiters.PollEvery+time.Second)
 			require.NoError(t, writer.Release(t.Context()))
 
-			synctest.Wait()
-			for _, n := range w.mems {
-				require.NotContains(t, n.Keys(), "redlock:c:lock:x", "it took its word back")
-			}
 			time.Sleep(500 * time.Millisecond)
 			tokens, _ := w.mems[0].Readers("lock:x")
 			require.NotEmpty(t, tokens, "the readers are back")

@@ -56,8 +56,8 @@ func TestHeld_ListsHoldersAndWaiters(t *testing.T) {
 		require.Len(t, job.Nodes, 3)
 		require.Len(t, job.Waiting, 2)
 		require.WithinDuration(t, began, job.Waiting[0].Since, 2*time.Second)
-		require.Len(t, job.Queue, 1)
-		require.Contains(t, job.Queue[0], "next")
+		require.Equal(t, 1, fairCallers(job))
+		require.Contains(t, []string{job.Waiting[0].Label, job.Waiting[1].Label}, "next")
 
 		same := statusOf(t, l, "job")
 		require.Equal(t, same, job)
@@ -280,7 +280,6 @@ func TestInspect_ListsWaitersInOrder(t *testing.T) {
 
 		s := statusOf(t, all[0], "x")
 		require.Len(t, s.Waiting, 3)
-		require.Equal(t, []string{s.Waiting[0].ID + " fair one"}, s.Queue)
 		require.Equal(t, s.Waiting[0].Process, s.Waiting[2].Process)
 		for i, want := range []redlock.Waiting{{Label: "fair one", Callers: 1, Fair: true}, {Label: "web 1", Callers: 200}, {Callers: 3, Shared: true}} {
 			entry := s.Waiting[i]
@@ -469,7 +468,7 @@ func TestBusy_ListsAReservedLock(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 		all := w.processes(2)
 		lease := acquire(t, all[0], "x")
-		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
+		locktest.EnqueueDeadWaiter(t, all[1], "silent.1f", 1)
 		require.NoError(t, lease.Release(t.Context()))
 		synctest.Wait()
 

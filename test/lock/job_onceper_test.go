@@ -321,12 +321,12 @@ func TestWithOncePer_ReportsNothingToAFrequentCaller(t *testing.T) {
 }
 
 func TestWithOncePer_AppliesAShorterPeriodAtOnce(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		inCase(t, fmt.Sprintf("older=%t", older), setup{}, func(t *testing.T, w *world) {
+	for _, markerOnly := range []bool{false, true} {
+		inCase(t, fmt.Sprintf("markerOnly=%t", markerOnly), setup{}, func(t *testing.T, w *world) {
 			l := w.locker()
 			require.NoError(t, runJob(t, l, nil, redlock.WithOncePer(15*day)))
 			synctest.Wait()
-			if older { // an older client writes the marker alone
+			if markerOnly { // as in data of 0.x
 				w.mems.Delete(backend.HistoryPrefix + "lock:job")
 			}
 

@@ -283,8 +283,7 @@ func TestAdmission_IsWithdrawnWithinAnEarlierPeriod(t *testing.T) {
 	}
 }
 
-// The earlier period ends between a caller's read and its acquire. Its marker would still refuse older clients, which read
-// no history.
+// The earlier period ends between a caller's read and its acquire. Its marker must not come back.
 func TestUnmark_RestoresNoPeriodThatWasEnded(t *testing.T) {
 	for name, end := range map[string]func(*world, *redlock.Lease) error{
 		"reset": func(w *world, earlier *redlock.Lease) error {

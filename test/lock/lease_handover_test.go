@@ -14,9 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -287,21 +285,6 @@ func TestHandOver_EndsAfterALongHoldIfAnotherWaits(t *testing.T) {
 		require.NoError(t, l.Do(w.ctx, "warm", nothing))
 		time.Sleep(5 * time.Second)
 		require.Zero(t, holdsSatOut(w, l, w.process(), plainKind, time.Second, 750*time.Millisecond))
-	})
-}
-
-func TestHandOver_EndsAfterALongHoldIfAnOlderClientWaits(t *testing.T) {
-	inWorld(t, setup{roundTrip: rack}, func(t *testing.T, w *world) {
-		l := w.process()
-		first := acquire(t, l, "x")
-		next := locktest.NextHolder(t, l, first, func() {
-			time.Sleep(50 * time.Millisecond)
-			w.mems.each(func(n *memnode.Node) {
-				n.RegisterWaiter(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
-			})
-		})
-		require.NotEqual(t, first.Token(), next.Token())
-		require.NoError(t, next.Release(w.ctx))
 	})
 }
 

@@ -310,7 +310,7 @@ func TestShard_FindsAJobAndAHolderInTheirGroup(t *testing.T) {
 	})
 }
 
-// ticketsOf returns tickets of one group for names of all groups. With strip they name no group, as older versions'.
+// ticketsOf returns tickets of one group for names of all groups. With strip they name no group, as in data of 0.2.
 func ticketsOf(t *testing.T, group *redlock.Locker, strip bool) (tickets []string) {
 	t.Helper()
 	for i := range 8 {

@@ -223,7 +223,7 @@ func TestTicket_IsTextThatHidesTheToken(t *testing.T) {
 }
 
 // Clients that know no tickets see a holder all the time, before the ticket is redeemed and after.
-func TestTicket_KeepsOlderClientsOut(t *testing.T) {
+func TestTicket_KeepsOtherClientsOut(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.locker()
 		keptOut := func() {
@@ -234,7 +234,7 @@ func TestTicket_KeepsOlderClientsOut(t *testing.T) {
 				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{
 					{Op: backend.Acquire, Key: "lock:x", Token: "old", TTL: time.Second},
 					{Op: backend.Extend, Key: "lock:x", Token: "old", MarkKey: backend.MarkKey("lock:x", "old"), TTL: time.Second},
-					{Op: backend.Release, Key: "lock:x", Token: "old", WakeKey: backend.WakePrefix + "lock:x"},
+					{Op: backend.Release, Key: "lock:x", Token: "old"},
 				}, r))
 				require.Equal(t, []backend.Code{backend.Held, backend.Other, backend.Gone}, []backend.Code{r[0].Code, r[1].Code, r[2].Code})
 			}

@@ -52,23 +52,23 @@ func TestAskFor_ReachesTheHolderAfterAHandOver(t *testing.T) {
 	})
 }
 
-func TestAskFor_LeavesAnOlderClientAlone(t *testing.T) {
+func TestAskFor_LeavesAHolderThatDoesNotListenAlone(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.locker()
-		older := func(want backend.Code, c backend.Call) {
+		holder := func(want backend.Code, c backend.Call) {
 			t.Helper()
 			for _, n := range w.mems {
-				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "old", backend.MarkKey("lock:x", "old"), locktest.DefaultTTL
+				c.Key, c.Token, c.MarkKey, c.TTL = "lock:x", "deaf", backend.MarkKey("lock:x", "deaf"), locktest.DefaultTTL
 				r := make([]backend.Reply, 1)
 				require.NoError(t, n.Exec(n.NewSession(), []backend.Call{c}, r))
 				require.Equal(t, want, r[0].Code)
 			}
 		}
 
-		older(backend.OK, backend.Call{Op: backend.Acquire})
+		holder(backend.OK, backend.Call{Op: backend.Acquire})
 		require.NoError(t, l.AskFor(t.Context(), "x"))
-		older(backend.Mine, backend.Call{Op: backend.Extend})
-		older(backend.Deleted, backend.Call{Op: backend.Release})
+		holder(backend.Mine, backend.Call{Op: backend.Extend})
+		holder(backend.Deleted, backend.Call{Op: backend.Release})
 		time.Sleep(locktest.DefaultTTL)
 		for _, n := range w.mems {
 			require.Len(t, n.Keys(), 3, "the seal, its origin and the list of nodes: %v", n.Keys())

@@ -54,13 +54,11 @@ func TestWithFair_GrantsInOrder(t *testing.T) {
 			}
 
 			s := statusOf(t, all[1], "x")
-			require.Len(t, s.Queue, callers)
+			require.Equal(t, callers, fairCallers(s))
 			require.Len(t, s.Waiting, len(all))
-			for _, process := range s.Waiting {
+			for i, process := range s.Waiting {
 				require.Equal(t, callers/len(all), process.Callers)
-			}
-			for i, who := range s.Queue[:len(all)] { // a process shows the label of its first caller
-				require.True(t, strings.HasSuffix(who, fmt.Sprint(" caller ", i)), "%s at %d", who, i)
+				require.Equal(t, fmt.Sprint("caller ", i), process.Label, "the label of its first caller")
 			}
 
 			start := time.Now()
@@ -87,7 +85,7 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 		all := w.processes(3)
 		held := acquire(t, all[0], "x")
-		locktest.EnqueueDeadWaiter(t, all[1], "silent.1", 1)
+		locktest.EnqueueDeadWaiter(t, all[1], "silent.1f", 1)
 		w.joinFair(1, all[1])
 
 		// The first waiter never acquires, so the lock stays reserved for it. No other caller gets in.
@@ -95,7 +93,7 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 		s := statusOf(t, all[2], "x")
 		require.False(t, s.Held, "it is nobody's yet: %+v", s)
 		require.Empty(t, s.Token)
-		require.Len(t, s.Queue, 2)
+		require.Equal(t, 2, fairCallers(s))
 		for _, n := range s.Nodes {
 			require.Equal(t, "silent.1", n.Reserved)
 			require.Empty(t, n.Token)
@@ -107,8 +105,8 @@ func TestWithFair_LetsNobodyInBetween(t *testing.T) {
 		// When that waiter leaves the queue, the next one gets the lock.
 		_, err := locktest.NodesOf(all[0]).Ask(t.Context(), nil, func(int) backend.Call {
 			return backend.Call{
-				Op: backend.Leave, Key: "lock:x", WakeKey: backend.WakePrefix + "lock:x",
-				Queue: backend.Queue{QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", Who: backend.ChannelPrefix + "silent.1"},
+				Op: backend.Leave, Key: "lock:x",
+				Queue: backend.Queue{QueueKey: backend.QueuePrefix + "lock:x", EndsKey: backend.EndsPrefix + "lock:x", Who: backend.ChannelPrefix + "silent.1f"},
 			}
 		})
 		require.NoError(t, err)
@@ -175,7 +173,7 @@ func TestWithFair_IsDelayedOnceByDeadWaiters(t *testing.T) {
 		all := w.processes(2)
 		held := acquire(t, all[0], "x", redlock.WithFair())
 		for i := range 10 {
-			locktest.EnqueueDeadWaiter(t, all[0], fmt.Sprint("dead.", i), int64(1+i))
+			locktest.EnqueueDeadWaiter(t, all[0], fmt.Sprint("dead.", i, "f"), int64(1+i))
 		}
 		died := time.Now()
 		w.joinFair(0, all[1])
@@ -304,7 +302,7 @@ func TestWithFair_KeepsItsOrderWhenAKeyOfTheQueueIsLost(t *testing.T) {
 				time.Sleep(time.Second) // each waiter has refreshed its entry
 				s := statusOf(t, holder, "x")
 				require.NoError(t, errors.Join(s.Nodes[0].Err, s.Nodes[1].Err, s.Nodes[2].Err))
-				require.Len(t, s.Queue, 3)
+				require.Equal(t, 3, fairCallers(s))
 				w.release(held)
 				require.Equal(t, upTo(3*node+3), w.order())
 			}
@@ -380,6 +378,16 @@ func TestWithFair_GrantsInOrder_OnRedis(t *testing.T) {
 	inOrder("a Cluster", clusterProcesses(t, locktest.StartCluster(t, 3, 0), 3, 3), 12, nil, redlock.WithFencing())
 }
 
+// fairCallers returns the number of callers that s shows as waiting with WithFair.
+func fairCallers(s redlock.Status) (n int) {
+	for _, w := range s.Waiting {
+		if w.Fair {
+			n += w.Callers
+		}
+	}
+	return n
+}
+
 // queued waits until n callers stand in the queue of x, and 5 ms.
 func queued(t *testing.T, l *redlock.Locker, n int) {
 	t.Helper()
@@ -387,11 +395,11 @@ func queued(t *testing.T, l *redlock.Locker, n int) {
 	deadline := time.Now().Add(20 * time.Second)
 	for tick := time.NewTicker(5 * time.Millisecond); ; <-tick.C {
 		s, err := l.Inspect(t.Context(), "x")
-		if last = err; err == nil && len(s.Queue) == n {
+		if last = err; err == nil && fairCallers(s) == n {
 			tick.Stop()
 			return
 		}
-		require.True(t, time.Now().Before(deadline), "%d of %d queue: %v %v", len(s.Queue), n, s.Queue, last)
+		require.True(t, time.Now().Before(deadline), "%d of %d queue: %v %v", fairCallers(s), n, s.Waiting, last)
 	}
 }
 

@@ -20,8 +20,7 @@ type Call struct {
 	LabelKey  string // "" if the lease has no label
 	MarkKey   string // Extend, tickets: the mark of a token that must not come back
 	MarkerKey string // Release, tickets: the crash marker, "" = none
-	WakeKey   string // Release ("" = wake nobody), Leave, Register
-	ClaimKey  string // a reader's Acquire or Register: an older client's waiting writer; Claim: a request to release
+	ClaimKey  string // Claim: a request to release
 	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks. Acquire sets all or
 	// none. Extend and Raise need all of them. Release deletes those that are Token, and returns Deleted if all were. A
 	// kind of key that is empty in the Call itself is unused for all its locks.

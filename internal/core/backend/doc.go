@@ -14,7 +14,6 @@
 //   - A label is text that a holder shows to others.
 //   - A record is state that outlives a lease, such as the last run of a job, or the crash marker of a holder.
 //   - Cache mode is for servers that evict keys. Its ledger puts them back (ledger.go).
-//   - An older client runs an earlier release of this library on the same servers.
 //   - TIME is the server's clock.
 //
 // This package does no I/O, and knows nothing of leases or votes.

@@ -28,8 +28,6 @@ const (
 // The keys of a lock. Each of these prefixes is followed by the lock's key.
 const (
 	FencePrefix        = OwnKeys + "f:" // the fencing counter
-	WakePrefix         = OwnKeys + "w:" // older clients' waiters
-	ClaimPrefix        = OwnKeys + "c:" // an older client's writer that waits for readers
 	QueuePrefix        = OwnKeys + "q:" // the queue's entries, scored by number
 	EndsPrefix         = OwnKeys + "e:" // the queue's entries, scored by expiry
 	QueueCounterPrefix = OwnKeys + "t:" // the highest queue number of a waiter that uses WithFair or AskFor

@@ -1,7 +1,7 @@
 package backend
 
 // Names holds the keys of one lock.
-type Names struct{ Key, LabelKey, MarkKey, FenceKey, WakeKey, QueueKey, EndsKey string }
+type Names struct{ Key, LabelKey, MarkKey, FenceKey, QueueKey, EndsKey string }
 
 // Locks returns how many locks the call is about: its own, and then those in c.Also.
 func (c *Call) Locks() int { return 1 + len(c.Also) }
@@ -11,5 +11,5 @@ func (c *Call) Lock(i int) Names {
 	if i > 0 {
 		return c.Also[i-1]
 	}
-	return Names{c.Key, c.LabelKey, c.MarkKey, c.FenceKey, c.WakeKey, c.QueueKey, c.EndsKey}
+	return Names{c.Key, c.LabelKey, c.MarkKey, c.FenceKey, c.QueueKey, c.EndsKey}
 }

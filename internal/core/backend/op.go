@@ -38,8 +38,8 @@ const (
 	Extend
 	// Release deletes the lock if its value is Token (release.lua), together with LabelKey and MarkerKey if they are
 	// given. It returns Deleted, or Gone if the key is absent or has another holder. With KeepFor > 0 the keys get that
-	// TTL instead of being deleted, and the Code is still Deleted. With a WakeKey and without KeepFor it then wakes the
-	// next waiter (see queue.go). Reply.Woken reports whether that waiter belonged to an older client.
+	// TTL instead of being deleted, and the Code is still Deleted. With a QueueKey and without KeepFor it then wakes the
+	// next waiter (see queue.go).
 	Release
 	// ReadType reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
 	// …). Reply.TTL is the result of PTTL: -1 ns for a key without a TTL, and -2 ns for a missing key.
@@ -77,7 +77,7 @@ const (
 	// Register writes or refreshes an entry of the queue: see queue.go.
 	Register
 	// Yield pauses the queue, which leaves the lock to callers that are not in the queue: see queue.go. A holder sends
-	// it to make way for a caller that has asked for the lock, or for an older client's waiter.
+	// it to make way for a caller that has asked for the lock.
 	Yield
 	// Notify wakes the first entries of the queue: see queue.go. It is sent when no Release would wake them, as after
 	// Break, or so that they learn when the lock expires.

@@ -25,24 +25,20 @@ import (
 //     for Leave.
 //   - Leave (leave.lua) removes the entry Who and its LastEntryInfo, and returns OK. A reservation for Who passes to
 //     the first entry with its remaining TTL, capped at that entry's expiry. If the queue is empty, the reservation is
-//     deleted and an older client's waiter is woken. If Who was first or had the reservation, the first entry is woken,
-//     provided that the lock is free or reserved, or that readers hold it and the entry is a reader. A reader that was
-//     first wakes only the new first entry, so readers behind a writer that gave up wake each other one by one. Leave
-//     does not reserve a free lock.
+//     deleted. If Who was first or had the reservation, the first entry is woken, provided that the lock is free or
+//     reserved, or that readers hold it and the entry is a reader. A reader that was first wakes only the new first
+//     entry, so readers behind a writer that gave up wake each other one by one. Leave does not reserve a free lock.
 //   - Acquire with InTurn returns Held and sets Reply.Queued unless the caller has the turn at all its locks. A caller
 //     has the turn if the queue is empty, or if Who has the turn and is stored with Number or a higher number. A reader
 //     without an entry has the turn if only readers are queued. During a pause nobody has the turn at a lock whose key
 //     is absent. A caller with the turn treats a reserved lock as free. A lock that is already Token needs no turn. If
-//     a holder or a claim prevents the acquire, Queued is not set. A Queued reply has
-//     neither Time nor Seen.
-//   - Release with a WakeKey wakes the first entry, and reserves the lock for it if the lock is then free: the value
-//     becomes [Reserved] followed by the entry, until the entry expires. The Release also ends a pause. If the queue is
-//     empty it wakes an older client's waiter from the list at WakeKey. If the last reader releases and the first entry
-//     is a reader, nothing is reserved, and both that entry and an older client's waiter are woken.
+//     a holder prevents the acquire, Queued is not set. A Queued reply has neither Time nor Seen.
+//   - Release with a QueueKey wakes the first entry, and reserves the lock for it if the lock is then free: the value
+//     becomes [Reserved] followed by the entry, until the entry expires. The Release also ends a pause.
 //   - Yield (yield.lua) pauses the queue for TTL, which leaves the lock to callers outside the queue, and returns OK.
-//     The Release of Token does not end that pause: it reserves nothing, and wakes an older client's waiter and the
-//     first entry. With a Channel, Yield does nothing if the first entry belongs to another channel, unless its number
-//     is above the counter at CounterKey, which shows that the entry is neither fair nor asking.
+//     The Release of Token does not end that pause: it wakes the first entry, but reserves nothing. Yield does nothing
+//     if the first entry belongs to another channel than Channel, unless its number is above the counter at
+//     CounterKey, which shows that the entry is neither fair nor asking.
 //   - Notify (notify.lua) wakes the first Count entries, and returns OK.
 
 // Queue holds the fields of a [Call] that concern the lock's queue.
@@ -64,12 +60,10 @@ type QueuePosition struct {
 	Counter int64 // the value at CounterKey; 0 for none
 	Length  int   // the number of entries
 	// Ahead is the number of entries before Who, or of all entries if Who is not queued, capped at Queue.Count. For a
-	// reader it is 0 if the reader has the turn, and 1 if not or if an older client's writer has a claim at ClaimKey.
-	// While a writer holds the lock, only the first entry is considered for a reader. During a pause Ahead is at least
-	// 1 if the lock's key is absent.
-	Ahead       int
-	Wait        time.Duration // if Ahead > 0: the time until the pause, or else the first entry, expires; 0 = unknown
-	LegacySince int64         // the arrival of the first older client's waiter at WakeKey, in µs of TIME; 0 for none
+	// reader it is 0 if the reader has the turn, and 1 if not. While a writer holds the lock, only the first entry is
+	// considered for a reader. During a pause Ahead is at least 1 if the lock's key is absent.
+	Ahead int
+	Wait  time.Duration // if Ahead > 0: the time until the pause, or else the first entry, expires; 0 = unknown
 }
 
 // KeyState describes the key of a lock that is not free.
@@ -89,7 +83,7 @@ func (s *KeyState) IsReservation() bool { return strings.HasPrefix(s.Token, Rese
 // Readers is the Type of a lock that readers hold.
 const Readers = "shared"
 
-// Waiter is an entry of a queue, or of an older client's list.
+// Waiter is an entry of a queue.
 type Waiter struct {
 	Who    string
 	Number int64
@@ -98,10 +92,10 @@ type Waiter struct {
 // Reserved is the prefix of the value of a lock that has no holder but is reserved for a waiter.
 const Reserved = "reserved:"
 
-// WakeUp is the prefix of the message that wakes an entry. Older clients' waiters get "0" followed by the lock's key.
+// WakeUp is the prefix of the message that wakes an entry.
 const WakeUp = "2"
 
-// Role is the last letter of an entry. Older clients' entries are all fair, and end with a label instead.
+// Role is the last letter of an entry.
 type Role byte
 
 // The roles.

@@ -76,8 +76,6 @@ type Reply struct {
 
 	Facts  *Facts // Hello, Identify
 	Result Value  // Eval
-
-	Woken bool // Release: an older client's waiter received the wake-up
 }
 
 // Facts describes a server, as seen by the connection check.

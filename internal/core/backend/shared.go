@@ -8,12 +8,11 @@ package backend
 // other members belongs to another application, and is left alone.
 //
 //   - Acquire (acquire_shared.lua) adds a reader for TTL and returns OK. It returns Held if the key has a writer's
-//     token or any other value, or if an older client's waiting writer has set ClaimKey. It always acts as with InTurn:
-//     see queue.go.
+//     token or any other value. It always acts as with InTurn: see queue.go.
 //   - Extend (extend_shared.lua) works as for a writer, and treats a reader that is not in the set as an absent lock.
-//     It ignores the claim and the queue.
+//     It ignores the queue.
 //   - Release (release_shared.lua) removes the reader, and returns Deleted or Gone. With KeepFor > 0 the reader expires
-//     after that time instead. With a WakeKey, the next waiter is woken if the lock is then free: see queue.go.
+//     after that time instead. With a QueueKey, the next waiter is woken if the lock is then free: see queue.go.
 //     If the reader had more than MaxTTL left, the key is shortened to the remaining readers, but not below MaxTTL.
 //
 // These calls support no label, no fencing token and only one lock. A writer's Extend and Release treat the set as

@@ -84,7 +84,7 @@ func (c *bucketConn) Close() {
 
 // tagCall prefixes every key of c with tag. A test checks that it covers all key fields of a Call.
 func tagCall(c *backend.Call, tag string) {
-	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
+	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.FenceKey,
 		&c.QueueKey, &c.EndsKey, &c.CounterKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey, &c.LedgerKey} {
 		if *key != "" {
 			*key = tag + *key
@@ -104,7 +104,7 @@ func tagCall(c *backend.Call, tag string) {
 	also := c.Also
 	c.Also = nil // do not modify the caller's slice
 	for _, n := range also {
-		for _, key := range [...]*string{&n.Key, &n.LabelKey, &n.MarkKey, &n.FenceKey, &n.WakeKey, &n.QueueKey, &n.EndsKey} {
+		for _, key := range [...]*string{&n.Key, &n.LabelKey, &n.MarkKey, &n.FenceKey, &n.QueueKey, &n.EndsKey} {
 			if *key != "" {
 				*key = tag + *key
 			}

@@ -8,8 +8,7 @@
 //
 // The waiters of a lock form a queue on each node, with an entry for the callers of each process (backend/queue.go). A
 // voter is the client's handle on one node. On a Cluster, a node's keys are spread over buckets, each with its own
-// voter. An older client runs an earlier version of this library. Its plain waiters, those without WithFair, are in a
-// separate list and not in the queue.
+// voter.
 //
 // The results may be out of date by the time they are returned. They only tell a caller when to try again, and an
 // operator what is going on. No lease is ever granted on their basis.

@@ -43,11 +43,11 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 	return s.inspectAll(ctx, found, each)
 }
 
-// Busy calls each, in sorted order, for the locks that match pattern and have a key, a queue or older clients' waiters
-// on any node. Like Names, it takes one scan.
+// Busy calls each, in sorted order, for the locks that match pattern and have a key or a queue on any node.
+// Like Names, it takes one scan.
 func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
 	s := &search{Set: set, pattern: pattern}
-	found, err := s.findKeys(ctx, "*", "", backend.QueuePrefix, backend.WakePrefix)
+	found, err := s.findKeys(ctx, "*", "", backend.QueuePrefix)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s *search) inspectAll(ctx context.Context, found map[string]foundAt, each 
 
 // Jobs returns the sorted names of the locks that match pattern and have a run record on any node.
 func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
-	// The glob covers histories (j) and period markers (r). Older clients write only the marker.
+	// The glob covers histories (j) and period markers (r). Data of 0.x may have only the marker.
 	s := &search{Set: set, pattern: pattern}
 	found, err := s.findKeys(ctx, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
 	return slices.Sorted(maps.Keys(found)), err

@@ -21,13 +21,12 @@ type State struct {
 	Queue      []backend.Waiter // the live entries, in order
 	EntryInfos []string         // for each entry that has some, the backend.EntryInfo that expires last
 	Unlisted   int              // entries beyond the first thousand, including expired ones that no script has removed yet
-	Waiting    []backend.Waiter // older clients' waiters in order: a channel, and the arrival in µs of the node's TIME
 }
 
 // Call returns the call that reads the State of the lock at key. routingKey selects the bucket on a Cluster; "" stands
 // for key.
 func Call(key, routingKey string) backend.Call {
-	keys := []string{key, backend.LabelKey(key), backend.QueuePrefix + key, backend.EndsPrefix + key, backend.WakePrefix + key}
+	keys := []string{key, backend.LabelKey(key), backend.QueuePrefix + key, backend.EndsPrefix + key}
 	return backend.Evaluation{Script: inspectScript, Keys: keys, Outcome: stateOutcome}.Call(routingKey)
 }
 
@@ -40,7 +39,7 @@ func KeyCall(key string) backend.Call {
 // stateOutcome checks the shape of a reply of inspect.lua, so that StateIn can index it. The script lists the fields.
 func stateOutcome(v backend.Value) backend.Code {
 	const text, integer, list = backend.Text, backend.Integer, backend.List
-	if v.IsListOf(text, integer, text, text, list, list, list, list, integer) && v.List[0].Text != "" {
+	if v.IsListOf(text, integer, text, text, list, list, list, integer) && v.List[0].Text != "" {
 		return backend.OK
 	}
 	return backend.None
@@ -51,7 +50,7 @@ func StateIn(r *backend.Reply) *State {
 	v := r.Result.List
 	return &State{
 		Type: v[0].Text, TTL: backend.PTTL(v[1].Integer), Value: v[2].Text, Label: v[3].Text, Readers: v[5].Texts(),
-		Queue: waitersIn(v[4].List), Waiting: waitersIn(v[6].List), EntryInfos: v[7].Texts(), Unlisted: int(v[8].Integer),
+		Queue: waitersIn(v[4].List), EntryInfos: v[6].Texts(), Unlisted: int(v[7].Integer),
 	}
 }
 

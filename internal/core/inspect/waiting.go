@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -15,13 +16,13 @@ import (
 type Waiter struct {
 	Process      string
 	Since        time.Time
-	ID           string // the entry without its role: "process.n"; "" for an older client's plain waiter
+	ID           string // the entry without its role: "process.n"
 	Label        string
 	Callers      int
 	Shared, Fair bool
 }
 
-// String returns the ID and the label, in the format of older clients' entries.
+// String returns the ID and the label.
 func (w Waiter) String() string {
 	if w.Label == "" {
 		return w.ID
@@ -33,16 +34,15 @@ func (w Waiter) String() string {
 // Number, by which the queue is sorted, then serves as its approximate time of arrival.
 func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	// An entry is "process.n", followed by a letter for its role. n tells the entries of one process apart, and is not
-	// the entry's Number. An older client's entry has a space and a label instead of the letter, and is always fair.
-	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
-	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
-	process, line, _ := strings.Cut(w.ID, ".")
-	w.Process = process
-	if role := strings.TrimLeft(line, "0123456789"); len(role) == 1 {
-		w.ID = strings.TrimSuffix(w.ID, role)
-		w.Shared = backend.Role(role[0]) == backend.RoleReader
-		w.Fair = backend.Role(role[0]) == backend.RoleFair
-	}
+	// the entry's Number.
+	who := strings.TrimPrefix(entry.Who, backend.ChannelPrefix)
+	id := strings.TrimRightFunc(who, unicode.IsLetter)
+	role := who[len(id):]
+
+	w := Waiter{ID: id, Since: time.UnixMicro(entry.Number), Callers: 1}
+	w.Process, _, _ = strings.Cut(id, ".")
+	w.Shared = role == string(backend.RoleReader)
+	w.Fair = role == string(backend.RoleFair)
 
 	if info, ok := infos[entry.Who]; ok {
 		w.Since = info.Since
@@ -73,7 +73,7 @@ func ReservedFor(s *State) (w Waiter, reserved bool) {
 	return waiterOf(backend.Waiter{Who: who}, infos), true
 }
 
-// Waiters returns the entries that at least need nodes have, in queue order, followed by older clients' plain waiters.
+// Waiters returns the entries that at least need nodes have, in queue order.
 // A node lists only its first thousand entries; unlisted is how many more at least need nodes have.
 func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 	var beyond []int
@@ -85,7 +85,7 @@ func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 		unlisted = beyond[len(beyond)-need]
 	}
 
-	return append(queued(states, need), legacyWaiters(states)...), unlisted
+	return queued(states, need), unlisted
 }
 
 // queued returns the entries that at least need nodes have, in queue order. The nodes disagree about the number of an
@@ -111,25 +111,6 @@ func queued(states []*State, need int) (all []Waiter) {
 	slices.SortFunc(entries, byNumber)
 	for _, e := range entries {
 		all = append(all, waiterOf(e, infos))
-	}
-	return all
-}
-
-// legacyWaiters returns the plain waiters of older clients, longest wait first. Such a waiter waits at one node at a
-// time, but may still be listed at another, so duplicates are removed.
-func legacyWaiters(states []*State) (all []Waiter) {
-	var entries []backend.Waiter
-	for _, s := range states {
-		entries = append(entries, s.Waiting...)
-	}
-	slices.SortFunc(entries, byNumber)
-
-	seen := make(map[string]bool)
-	for _, e := range entries {
-		if !seen[e.Who] {
-			seen[e.Who] = true
-			all = append(all, Waiter{Process: strings.TrimPrefix(e.Who, backend.ChannelPrefix), Since: time.UnixMicro(e.Number), Callers: 1})
-		}
 	}
 	return all
 }

@@ -18,15 +18,14 @@ func at(who string, number int64) backend.Waiter {
 
 func statesOf(states ...*inspect.State) []*inspect.State { return states }
 
-// Waiters decodes the entries of writers, readers, fair callers and older clients, in queue order and with plain waiters
-// last. ReservedFor returns the waiter that the lock is reserved for.
+// Waiters decodes the entries of writers, readers and fair callers, in queue order.
+// ReservedFor returns the waiter that the lock is reserved for.
 func TestWaitersOfEveryKind(t *testing.T) {
 	since := time.UnixMilli(77)
 	r := &inspect.State{
 		Value:      backend.Reserved + channel + "af.1w",
-		Queue:      []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3), at("old.4 an older f", 4), at("old.5", 5)},
+		Queue:      []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3)},
 		EntryInfos: []string{backend.EntryInfo{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
-		Waiting:    []backend.Waiter{at("plain", 0)},
 	}
 
 	all, unlisted := inspect.Waiters(statesOf(r, r, r), 2)
@@ -35,15 +34,12 @@ func TestWaitersOfEveryKind(t *testing.T) {
 		{Process: "af", ID: "af.1", Since: since, Label: "web 1", Callers: 200},
 		{Process: "af", ID: "af.2", Since: time.UnixMicro(2), Callers: 1, Shared: true},
 		{Process: "b", ID: "b.3", Since: time.UnixMicro(3), Callers: 1, Fair: true},
-		{Process: "old", ID: "old.4", Since: time.UnixMicro(4), Label: "an older f", Callers: 1, Fair: true},
-		{Process: "old", ID: "old.5", Since: time.UnixMicro(5), Callers: 1, Fair: true},
-		{Process: "plain", Since: time.UnixMicro(0), Callers: 1},
 	}, all)
 
 	w, reserved := inspect.ReservedFor(r)
 	require.True(t, reserved)
 	require.Equal(t, "af.1 web 1", w.String())
-	require.Equal(t, "old.5", all[4].String())
+	require.Equal(t, "b.3", all[2].String())
 }
 
 // An entry that moves to the back is listed once, whichever nodes know of that. One that a minority has is not.

@@ -58,9 +58,6 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		k.TTL = c.TTL
 		k.Label = t.Label
 		k.Repeated = c.retried //mutant:RepeatRefused false
-		if t.Shared {
-			k.ClaimKey = backend.ClaimPrefix + t.Key
-		}
 		//mutant:JoinsReaders k.Shared = true
 
 		if t.Redeems != nil {
@@ -114,7 +111,6 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 
 		// A failed attempt never held the lock, so its undo must not reserve the lock for a waiter, or wake one.
 		if !c.Undo { //mutant:UndoWakes true
-			k.WakeKey = t.WakeKey
 			k.QueueKey = t.QueueKey
 			k.EndsKey = t.EndsKey
 			k.MarkerKey = t.CrashKey

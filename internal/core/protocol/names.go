@@ -30,7 +30,7 @@ func (s *State) JoinNames(prefix string, all []string) {
 		key := prefix + name
 		n := backend.Names{
 			Key: key, MarkKey: backend.MarkKey(key, s.ID), FenceKey: backend.FencePrefix + key,
-			WakeKey: backend.WakePrefix + key, QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key,
+			QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key,
 		}
 		if s.Label != "" {
 			n.LabelKey = backend.LabelKey(key)

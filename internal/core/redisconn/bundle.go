@@ -48,7 +48,7 @@ func kindOf(c *backend.Call) bundleKind {
 // isUsualRelease reports whether c deletes one exclusive lock and no other key but its label, and wakes the next waiter.
 func isUsualRelease(c *backend.Call) bool {
 	freesOneLock := c.Op == backend.Release && len(c.Also) == 0 && !c.Shared
-	wakesQueue := c.QueueKey != "" && c.WakeKey != ""
+	wakesQueue := c.QueueKey != ""
 	hasExtras := c.MarkerKey != "" || c.KeepFor != 0
 	return freesOneLock && wakesQueue && !hasExtras
 }
@@ -157,7 +157,6 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 		return
 	}
 
-	addEach(wakeKey)
 	addEach(queueKey)
 	addEach(endsKey)
 	c.scriptHead(releaseScript, 2+g.sizes[first])

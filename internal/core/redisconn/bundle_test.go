@@ -13,7 +13,7 @@ import (
 
 func freeCall(key, token string) backend.Call {
 	return backend.Call{
-		Op: backend.Release, Key: key, Token: token, WakeKey: backend.WakePrefix + key,
+		Op: backend.Release, Key: key, Token: token,
 		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
 	}
 }
@@ -110,7 +110,7 @@ func TestABatchBundlesCallsWithLabels(t *testing.T) {
 
 // NOSCRIPT leaves every release of a bundle unfinished. They are resumed one by one, and the first brings the source.
 func TestBundle_ResendsTheScriptAfterNOSCRIPT(t *testing.T) {
-	c, nc := scripted("*2\r\n:0\r\n:0\r\n", noScript, ":1\r\n", ":3\r\n")
+	c, nc := scripted("*2\r\n:0\r\n:0\r\n", noScript, ":1\r\n", ":0\r\n")
 	calls := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}
 	r := make([]backend.Reply, 2)
 	redistest.Do(t, c, calls...)
@@ -118,7 +118,7 @@ func TestBundle_ResendsTheScriptAfterNOSCRIPT(t *testing.T) {
 	require.True(t, r[0].NoScript)
 	require.True(t, r[1].NoScript)
 	calls[1].Resumed = true // it need not be the first of its batch
-	require.Equal(t, []backend.Reply{{Code: backend.Deleted}, {Code: backend.Deleted, Woken: true}}, redistest.Do(t, c, calls...))
+	require.Equal(t, []backend.Reply{{Code: backend.Deleted}, {Code: backend.Gone}}, redistest.Do(t, c, calls...))
 	require.Equal(t, []string{"eval", "evalsha", "eval", "evalsha"}, nc.sent)
 }
 

@@ -148,8 +148,6 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "result"
 	case strings.Join(a.Values, " ") != strings.Join(b.Values, " "):
 		return "values"
-	case a.Woken != b.Woken:
-		return "woken"
 	case (a.Time > 0) != (b.Time > 0) || (time.Duration(a.Time-b.Time)*time.Microsecond).Abs() > slack:
 		return "time"
 	case a.Fence != b.Fence && (a.Fence == 0 || b.Fence == 0 || (time.Duration(a.Fence-b.Fence)*time.Microsecond).Abs() > slack):
@@ -197,10 +195,9 @@ func sameResult(a, b *backend.Reply, slack time.Duration) bool {
 		x.Value = y.Value
 		x.Label = y.Label
 	}
-	near := sameTTL(x.TTL, y.TTL) && len(x.EntryInfos) == len(y.EntryInfos) && len(x.Waiting) == len(y.Waiting)
+	near := sameTTL(x.TTL, y.TTL) && len(x.EntryInfos) == len(y.EntryInfos)
 	x.TTL = y.TTL
 	x.EntryInfos = y.EntryInfos
-	x.Waiting = y.Waiting
 	return near && reflect.DeepEqual(x, y)
 }
 
@@ -247,7 +244,7 @@ func (w *twins) one() backend.Call {
 		w.reader(&c, key)
 	case 20:
 		c.Op = backend.Claim
-		c.ClaimKey = backend.ClaimPrefix + key
+		c.ClaimKey = backend.AskPrefix + key
 		c.TTL = time.Duration(w.rnd.IntN(2)) * c.TTL
 	case 0, 1, 2:
 		c.Op = backend.Acquire
@@ -274,9 +271,6 @@ func (w *twins) one() backend.Call {
 		c.Op = backend.Release
 		if w.rnd.IntN(3) == 0 {
 			c.KeepFor = w.ttl() / 2
-		}
-		if w.rnd.IntN(2) == 0 {
-			c.WakeKey = backend.WakePrefix + key
 		}
 		w.also(&c)
 		w.queue(&c, key)
@@ -328,9 +322,7 @@ func (w *twins) seal(c *backend.Call) {
 // upset does something to both from outside.
 func (w *twins) upset(ctx context.Context) {
 	key := "lock:" + strconv.Itoa(w.rnd.IntN(4))
-	switch w.rnd.IntN(10) {
-	case 9:
-		w.enlist(backend.WakePrefix+key, fmt.Sprint("channel", w.rnd.IntN(4)))
+	switch w.rnd.IntN(9) {
 	case 8:
 		w.strayQueue(key)
 	case 0:

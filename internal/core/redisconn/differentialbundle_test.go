@@ -42,13 +42,13 @@ func TestDifferentialBundles(t *testing.T) {
 		}
 
 		if turn%50 == 25 { // some keys get a value of another type
-			w.admin.Del(t.Context(), "lock:1", backend.WakePrefix+"lock:2")
+			w.admin.Del(t.Context(), "lock:1", backend.QueuePrefix+"lock:2")
 			w.admin.RPush(t.Context(), "lock:1", "x")
-			w.admin.RPush(t.Context(), backend.WakePrefix+"lock:2", "x")
+			w.admin.RPush(t.Context(), backend.QueuePrefix+"lock:2", "x")
 			w.mem.Delete("lock:1")
-			w.mem.Delete(backend.WakePrefix + "lock:2")
+			w.mem.Delete(backend.QueuePrefix + "lock:2")
 			w.mem.PutList("lock:1")
-			w.mem.PutList(backend.WakePrefix + "lock:2")
+			w.mem.PutList(backend.QueuePrefix + "lock:2")
 		}
 
 		bundled += len(redisconn.Bundles(calls))

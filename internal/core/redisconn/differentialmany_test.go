@@ -16,7 +16,7 @@ func (w *twins) also(c *backend.Call) {
 		return
 	}
 	c.Also = []backend.Names{{
-		Key: key, LabelKey: backend.LabelKey(key), MarkKey: backend.MarkKey(key, c.Token), FenceKey: backend.FencePrefix + key, WakeKey: backend.WakePrefix + key,
+		Key: key, LabelKey: backend.LabelKey(key), MarkKey: backend.MarkKey(key, c.Token), FenceKey: backend.FencePrefix + key,
 		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key,
 	}}
 }

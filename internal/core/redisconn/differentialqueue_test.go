@@ -16,7 +16,7 @@ import (
 func (w *twins) entry(key string) backend.Queue {
 	q := backend.Queue{
 		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.QueueCounterPrefix + key, InTurn: true,
-		Who:   fmt.Sprintf("channel%d.1%s", w.rnd.IntN(4), [...]string{"w", "r", "r", " older"}[w.rnd.IntN(4)]),
+		Who:   fmt.Sprintf("channel%d.1%s", w.rnd.IntN(4), [...]string{"w", "r", "r", "f"}[w.rnd.IntN(4)]),
 		Lease: w.ttl(), Count: 1 + w.rnd.IntN(4), Number: [...]int64{0, 1, 2, 3, 4, 1<<52 + 1}[w.rnd.IntN(6)],
 		Highest: [...]int64{0, 0, 3, 1<<52 + 7}[w.rnd.IntN(4)],
 	}
@@ -37,15 +37,11 @@ func (w *twins) queue(c *backend.Call, key string) {
 func (w *twins) waiter(c *backend.Call, key string) {
 	c.Op = [...]backend.Op{backend.Register, backend.Register, backend.Leave, backend.Leave, backend.Leave, backend.Yield, backend.Notify, backend.Read}[w.rnd.IntN(8)]
 	c.Queue = w.entry(key)
-	if w.rnd.IntN(4) > 0 {
-		c.WakeKey = backend.WakePrefix + key
-		c.ClaimKey = backend.ClaimPrefix + key
-	}
 	switch {
 	case c.Op == backend.Read:
 		w.also(c)
 		c.TokensOnly = w.rnd.IntN(3) == 0
-	case c.Op == backend.Yield && w.rnd.IntN(2) == 0:
+	case c.Op == backend.Yield:
 		c.Channel = w.pick("channel", 4)
 	case c.Op == backend.Leave && w.rnd.IntN(2) == 0:
 		w.lead(c)
@@ -77,7 +73,7 @@ func sameQueuePosition(a, b *backend.QueuePosition, slack time.Duration) bool {
 		return a == b
 	}
 	near := func(x, y int64) bool { return x == y || x < 1<<52 && max(x-y, y-x) <= slack.Microseconds() }
-	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.LegacySince, b.LegacySince) && (a.Wait-b.Wait).Abs() <= slack
+	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && (a.Wait-b.Wait).Abs() <= slack
 }
 
 // sameKeyState reports whether two states differ only in their times.
@@ -91,7 +87,7 @@ func sameKeyState(a, b backend.KeyState, slack time.Duration) bool {
 // contender returns a random call of a lock's holders and waiters.
 func (w *twins) contender() backend.Call {
 	key := w.pick("lock:", 2)
-	c := backend.Call{Key: key, Token: w.pick("token", 2), TTL: w.ttl(), Queue: w.entry(key), WakeKey: backend.WakePrefix + key, ClaimKey: backend.ClaimPrefix + key}
+	c := backend.Call{Key: key, Token: w.pick("token", 2), TTL: w.ttl(), Queue: w.entry(key)}
 	switch w.rnd.IntN(20) {
 	case 0, 1, 2, 3, 4:
 		c.Op = backend.Acquire
@@ -100,11 +96,6 @@ func (w *twins) contender() backend.Call {
 		}
 	case 5, 6, 7, 8, 9, 10:
 		c.Op = backend.Release
-	case 11:
-		c.Op = backend.Claim
-		c.Token = "writer"
-		c.TTL = time.Duration(w.rnd.IntN(4)/3) * c.TTL
-		return c
 	default:
 		w.waiter(&c, key)
 		if c.Op == backend.Register && w.rnd.IntN(3) == 0 {
@@ -138,7 +129,6 @@ func TestDifferentialQueue(t *testing.T) {
 			if i%40 == 0 {
 				w.heard()
 				w.state(t.Context())
-				w.enlist(backend.WakePrefix+w.pick("lock:", 2), w.pick("channel", 4))
 			}
 			switch i % 200 {
 			case 0:

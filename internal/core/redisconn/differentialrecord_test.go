@@ -97,10 +97,8 @@ func TestDifferentialRecords(t *testing.T) {
 			lock.Op = backend.Release
 			lock.MarkerKey = maybe(keys.Marker)
 			lock.LabelKey = maybe("redlock:l:lock:x")
-			lock.WakeKey = maybe("redlock:w:lock:x")
 		}
 		lock.Shared = lock.MarkerKey == "" && w.rnd.IntN(4) == 0
-		lock.ClaimKey = "redlock:c:lock:x"
 		lock.QueueKey = ""
 		if lock.Shared && lock.Op == backend.Acquire {
 			lock.QueueKey = "redlock:q:lock:x"

@@ -21,7 +21,7 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 		"fencing": {LabelKey: "l2", Label: "me", Fencing: backend.Fencing{FenceKey: "f", Block: 1, FenceTTL: time.Minute}},
 		"in turn": {LabelKey: "l3", Label: "me", Queue: queue},
 		"all":     {LabelKey: "l4", Label: "me", Also: []backend.Names{{Key: "other", LabelKey: "l5", MarkKey: "m"}}},
-		"shared":  {Shared: true, ClaimKey: "c", Queue: queue},
+		"shared":  {Shared: true, Queue: queue},
 	} {
 		call.Op = backend.Acquire
 		call.Key = key

@@ -19,7 +19,6 @@ func (w *twins) reader(c *backend.Call, key string) {
 	c.Label = ""
 	switch c.Op {
 	case backend.Acquire:
-		c.ClaimKey = backend.ClaimPrefix + key
 		c.Queue = w.entry(key)
 	case backend.Extend:
 		if w.rnd.IntN(4) == 0 {
@@ -30,11 +29,8 @@ func (w *twins) reader(c *backend.Call, key string) {
 			c.KeepFor = w.ttl() / 2
 		}
 		if w.rnd.IntN(2) == 0 {
-			c.WakeKey = backend.WakePrefix + key
-			if w.rnd.IntN(2) == 0 {
-				c.QueueKey = backend.QueuePrefix + key
-				c.EndsKey = backend.EndsPrefix + key
-			}
+			c.QueueKey = backend.QueuePrefix + key
+			c.EndsKey = backend.EndsPrefix + key
 		}
 	}
 }
@@ -50,8 +46,7 @@ func (s *shareCalls) do(c backend.Call) backend.Code {
 	t.Helper()
 	c.Key = "k"
 	c.MarkKey = backend.MarkKey("k", c.Token)
-	c.ClaimKey = "c"
-	if c.TTL == 0 && c.Op != backend.Claim {
+	if c.TTL == 0 {
 		c.TTL = time.Minute
 	}
 	if c.Shared && c.Op == backend.Acquire {
@@ -108,12 +103,7 @@ func TestDifferentialShared(t *testing.T) {
 	require.Equal(t, backend.Gone, do(partCall("c")))
 	require.Equal(t, []string{"a", "b"}, readers())
 
-	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "w", TTL: time.Minute}))
-	require.Equal(t, backend.Held, do(readCall("c")), "a writer waits")
-	require.Equal(t, backend.Mine, do(holdCall("a")), "which does not concern who reads")
-	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "another"}))
-	require.Equal(t, backend.Held, do(readCall("c")), "another cannot take it back")
-	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "w"}))
+	require.Equal(t, backend.Mine, do(holdCall("a")))
 	require.Equal(t, backend.OK, do(readCall("c")))
 
 	require.Equal(t, backend.Deleted, do(inspect.BreakCall("k", "", "c", time.Minute)))
@@ -180,7 +170,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	// Somebody else's sorted set is left alone.
 	require.NoError(t, w.admin.Del(t.Context(), "k").Err())
 	w.mem.Delete("k")
-	w.enlist("k", "x") // one like that, at the lock's key
+	w.putMember("k", "x")
 	require.Equal(t, backend.Held, do(readCall("a")))
 	require.Equal(t, backend.Other, do(holdCall("a")))
 	require.Equal(t, backend.Gone, do(partCall("a")))

@@ -3,13 +3,11 @@ package redisconn_test
 import (
 	"fmt"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // twinEar listens on one channel of one twin, and counts what it hears.
@@ -20,14 +18,12 @@ type twinEar struct {
 	done  chan struct{}
 }
 
-// enlist puts an older client's waiter into a list on both, as that client's script does.
-func (w *twins) enlist(key, channel string) {
-	const script = `local t = redis.call('TIME')
-		redis.call('ZADD', KEYS[1], 'NX', t[1] * 1000000 + t[2], ARGV[1])
-		return redis.call('PEXPIRE', KEYS[1], 60000)`
+// putMember adds a member to a sorted set on both, which lasts a minute.
+func (w *twins) putMember(key, member string) {
+	const script = `redis.call('ZADD', KEYS[1], 0, ARGV[1]) return redis.call('PEXPIRE', KEYS[1], 60000)`
 	w.step(
-		func() { require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, channel).Err()) },
-		func() { w.mem.RegisterWaiter(key, channel, time.Minute) },
+		func() { require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, member).Err()) },
+		func() { w.mem.PutMember(key, member, time.Minute) },
 	)
 }
 
@@ -97,23 +93,4 @@ func (h *twinHeard) String() string {
 	h.real7.mu.Lock()
 	defer h.real7.mu.Unlock()
 	return fmt.Sprintf("in memory %v, real %v", h.mem.heard, h.real7.heard)
-}
-
-// In a Cluster's bucket no waiter is skipped, since PUBLISH does not count subscribers on other members.
-func TestDifferentialWakeInABucket(t *testing.T) {
-	w := newTwins(t, 1)
-	w.listen()
-	const tag = "{b7-13741}" // as a Cluster's buckets have
-	lock := tag + "lock:x"
-	wake := tag + backend.WakePrefix + "lock:x"
-	for _, channel := range []string{"gone", "channel0"} {
-		w.enlist(wake, channel)
-	}
-	for _, r := range w.ask([]backend.Call{redistest.Acquire(lock, "t"), {Op: backend.Release, Key: lock, Token: "t", WakeKey: wake}}) {
-		require.Equal(t, []backend.Code{backend.OK, backend.Deleted}, redistest.Codes(r))
-		require.True(t, r[1].Woken, "nobody listens here, and somebody may elsewhere")
-	}
-	require.Equal(t, []string{"channel0"}, w.mem.Members(wake))
-	w.heard() // by neither: another stood before it
-	w.state(t.Context())
 }

@@ -26,7 +26,7 @@ func TestAMalformedResultEndsTheConnection(t *testing.T) {
 	for _, call := range []backend.Call{inspect.Call("k", ""), inspect.BreakCall("k", "", "t", time.Second), marker.RecordKeys{Lock: "k", Marker: "m"}.Call("", "", nil)} {
 		for _, said := range []string{
 			"+OK\r\n", "$-1\r\n", "$1\r\n1\r\n", ":3\r\n", ":-1\r\n", "*0\r\n", "*1\r\n:1\r\n",
-			"*6\r\n:3\r\n:1\r\n" + empty + empty + ":1\r\n" + empty, "*6\r\n" + strings.Repeat(":1\r\n", 6), "*9\r\n" + strings.Repeat(":1\r\n", 9),
+			"*6\r\n:3\r\n:1\r\n" + empty + empty + ":1\r\n" + empty, "*6\r\n" + strings.Repeat(":1\r\n", 6), "*8\r\n" + strings.Repeat(":1\r\n", 8),
 		} {
 			conn, _ := redisconn.Scripted(said)
 			r := make([]backend.Reply, 1)

@@ -10,13 +10,11 @@ import (
 // scripts take their keys by kind: all locks, then all labels, and so on. The header of each script has the order.
 
 // The kinds of key that a lock has. Break leaves a mark, so that no renewal sets the lock again. The fence key is the
-// counter of the fencing tokens. The wake key lists the waiters of older clients. The queue has the waiters by number,
-// and the ends key has them by expiry.
+// counter of the fencing tokens. The queue has the waiters by number, and the ends key has them by expiry.
 func lockKey(n backend.Names) string  { return n.Key }
 func labelKey(n backend.Names) string { return n.LabelKey }
 func markKey(n backend.Names) string  { return n.MarkKey }
 func fenceKey(n backend.Names) string { return n.FenceKey }
-func wakeKey(n backend.Names) string  { return n.WakeKey }
 func queueKey(n backend.Names) string { return n.QueueKey }
 func endsKey(n backend.Names) string  { return n.EndsKey }
 
@@ -57,7 +55,7 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 	}
 
 	if k.Shared {
-		c.addKeys(k.Key, k.ClaimKey)
+		c.addKeys(k.Key)
 		c.scriptInTurn(k, acquireSharedScript, k.Token, ms(k.TTL))
 		return
 	}
@@ -143,10 +141,6 @@ func (c *Conn) writeRelease(k *backend.Call) {
 
 // addWaiterKeys adds the keys at which the Release k finds the waiters of its locks.
 func (c *Conn) addWaiterKeys(k *backend.Call) {
-	if k.WakeKey == "" {
-		return
-	}
-	c.addEach(k, wakeKey)
 	if k.QueueKey != "" {
 		c.addEach(k, queueKey)
 		c.addEach(k, endsKey)
@@ -155,16 +149,14 @@ func (c *Conn) addWaiterKeys(k *backend.Call) {
 
 // readFreed reads what release.lua returns for the locks of one Release. It leaves r unchanged if that is malformed.
 func readFreed(locks []value, r *backend.Reply) {
-	if slices.ContainsFunc(locks, func(v value) bool { return v.kind != ':' || v.num < 0 || v.num > 3 }) {
+	if slices.ContainsFunc(locks, func(v value) bool { return v.kind != ':' || v.num < 0 || v.num > 1 }) {
 		return
 	}
 
-	// Each number is a sum: 1 if the lock was released, and 2 if an older client's waiter was woken.
 	r.Code = backend.Deleted
 	for i := range locks {
-		if locks[i].num&1 == 0 {
+		if locks[i].num == 0 {
 			r.Code = backend.Gone
 		}
-		r.Woken = r.Woken || locks[i].num&2 != 0
 	}
 }

@@ -25,13 +25,13 @@ func (c *Conn) writeQueue(k *backend.Call) {
 	switch none := k.QueueKey; k.Op {
 	case backend.Register:
 		// register.lua takes the queue key in place of a key that is not needed.
-		c.addKeys(k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.WakeKey, none), cmp.Or(k.ClaimKey, none), cmp.Or(k.LabelKey, none))
+		c.addKeys(k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.LabelKey, none))
 		c.script(registerScript, k.Who, k.Number, ms(k.Lease), k.EntryInfo, k.LastEntryInfo, k.Highest, max(k.Count, 1))
 	case backend.Leave:
-		c.addUsedKeys(k.Key, k.QueueKey, k.EndsKey, k.WakeKey)
+		c.addKeys(k.Key, k.QueueKey, k.EndsKey)
 		c.script(leaveScript, k.Who, k.LastEntryInfo)
 	case backend.Yield:
-		c.addUsedKeys(k.QueueKey, k.EndsKey, k.CounterKey)
+		c.addKeys(k.QueueKey, k.EndsKey, k.CounterKey)
 		c.script(yieldScript, k.Token, ms(k.TTL), k.Channel)
 	case backend.Notify:
 		c.addKeys(k.QueueKey, k.EndsKey)
@@ -58,11 +58,11 @@ func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
 
 // readQueuePosition reads register.lua. It leaves r unchanged if the answer is malformed.
 func readQueuePosition(v []value, r *backend.Reply) {
-	// The answer is six numbers and the lock's state. Lua's numbers are exact only below 2^53.
-	if len(v) != 7 {
+	// The answer is five numbers and the lock's state. Lua's numbers are exact only below 2^53.
+	if len(v) != 6 {
 		return
 	}
-	for i := range v[:6] {
+	for i := range v[:5] {
 		if v[i].kind != ':' || v[i].num < 0 || v[i].num >= 1<<53 {
 			return
 		}
@@ -70,9 +70,9 @@ func readQueuePosition(v []value, r *backend.Reply) {
 
 	position := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
-		Wait: clock.Of(v[4].num, time.Millisecond), LegacySince: v[5].num,
+		Wait: clock.Of(v[4].num, time.Millisecond),
 	}
-	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
+	readSeen(&v[5], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
 }
 
 // readBlocked reads the answer of acquire.lua to an Acquire of several locks, of which some are not free.

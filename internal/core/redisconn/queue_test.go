@@ -63,7 +63,7 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 	read := backend.Call{Op: backend.Read, Also: []backend.Names{namesOf("j")}}
 	all := read
 	all.Op = backend.Acquire
-	const five = ":1\r\n:1\r\n:1\r\n:1\r\n:1\r\n"
+	const four = ":1\r\n:1\r\n:1\r\n:1\r\n"
 	for name, c := range map[string]struct {
 		call backend.Call
 		says string
@@ -76,10 +76,10 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 		"a short sight":      {read, "*1\r\n*1\r\n:0\r\n", backend.Error},
 		"a refusal":          {all, "*3\r\n:0\r\n:7\r\n*1\r\n" + keyState(1), backend.Held},
 		"a grant with sight": {all, "*3\r\n:1\r\n:7\r\n*1\r\n" + keyState(1), backend.Error},
-		"a place":            {entering("c.1w", 1), "*7\r\n:1\r\n" + five + "*0\r\n", backend.OK},
-		"a short place":      {entering("c.1w", 1), "*5\r\n" + five, backend.Error},
-		"a negative offer":   {entering("c.1w", 1), "*7\r\n:-1\r\n" + five + "*0\r\n", backend.Error},
-		"no list of sights":  {entering("c.1w", 1), "*7\r\n:1\r\n" + five + ":0\r\n", backend.Error},
+		"a place":            {entering("c.1w", 1), "*6\r\n:1\r\n" + four + "*0\r\n", backend.OK},
+		"a short place":      {entering("c.1w", 1), "*4\r\n" + four, backend.Error},
+		"a negative offer":   {entering("c.1w", 1), "*6\r\n:-1\r\n" + four + "*0\r\n", backend.Error},
+		"no list of sights":  {entering("c.1w", 1), "*6\r\n:1\r\n" + four + ":0\r\n", backend.Error},
 	} {
 		conn, _ := redisconn.Scripted(c.says)
 		require.Equal(t, c.want, redistest.Do(t, conn, onQueue(c.call))[0].Code, name)
@@ -104,7 +104,6 @@ func TestThePollOfAFullSemaphoreTakesFewCommands(t *testing.T) {
 	}
 	refresh := onQueue(entering("c.1w", 1))
 	refresh.Lease = time.Hour
-	refresh.WakeKey = ""
 	redistest.Do(t, conn, refresh)
 	refresh.Lease *= 2
 	require.NoError(t, admin.ConfigResetStat(t.Context()).Err())

@@ -17,29 +17,26 @@ import (
 
 // This file is the rules of backend/queue.go, one by one, on a server and on the in-memory node.
 
-// rules are calls about the lock "k" on both twins. Entries listen on the channel "c", and older clients on "old".
+// rules are calls about the lock "k" on both twins. Entries listen on the channel "c".
 type rules struct {
 	*twins
-	ears [2]map[string]backend.Subscription
+	ears [2]backend.Subscription
 	last backend.Reply
 }
 
 func newRules(t *testing.T) *rules {
 	q := &rules{twins: newTwins(t, 1)}
 	for i, d := range []backend.Listener{q.dialer, q.mem.Dialer().(backend.Listener)} {
-		q.ears[i] = make(map[string]backend.Subscription)
-		for _, channel := range []string{"c", "old"} {
-			ear, err := d.Listen(t.Context(), channel, 5*time.Second)
-			require.NoError(t, err)
-			t.Cleanup(ear.Close)
-			q.ears[i][channel] = ear
-		}
+		ear, err := d.Listen(t.Context(), "c", 5*time.Second)
+		require.NoError(t, err)
+		t.Cleanup(ear.Close)
+		q.ears[i] = ear
 	}
 	return q
 }
 
 func namesOf(key string) backend.Names {
-	return backend.Names{Key: key, LabelKey: "l" + key, FenceKey: "f" + key, WakeKey: "w" + key, QueueKey: "q" + key, EndsKey: "e" + key}
+	return backend.Names{Key: key, LabelKey: "l" + key, FenceKey: "f" + key, QueueKey: "q" + key, EndsKey: "e" + key}
 }
 
 // onQueue gives a call the keys of its lock's queue, and usual values where it has none.
@@ -54,11 +51,9 @@ func onQueue(c backend.Call) backend.Call {
 		c.TTL = time.Minute
 	}
 	k := namesOf(c.Key)
-	c.WakeKey = k.WakeKey
 	c.QueueKey = k.QueueKey
 	c.EndsKey = k.EndsKey
 	c.CounterKey = "t" + c.Key
-	c.ClaimKey = "c" + c.Key
 	return c
 }
 
@@ -133,36 +128,30 @@ func (q *rules) put(key, value string) {
 	q.mem.Put(key, value, 0)
 }
 
-func (q *rules) del(key string) {
-	require.NoError(q.t, q.admin.Del(q.t.Context(), key).Err())
-	q.mem.Delete(key)
-}
-
 // remove takes a member out of a sorted set on both.
 func (q *rules) remove(key, member string) {
 	require.NoError(q.t, q.admin.ZRem(q.t.Context(), key, member).Err())
-	q.mem.Unlist(key, member)
+	q.mem.DeleteMember(key, member)
 }
 
-// woken demands these messages since the last time and no others, on both: those for entries, then those for older clients.
+// woken demands these messages since the last time and no others, on both.
 func (q *rules) woken(want ...string) {
 	q.t.Helper()
 	for i, conn := range q.conns {
+		end := backend.Call{Key: "end", Queue: backend.Queue{Who: "c.end", Number: 1, Count: 1}}
+		for _, op := range []backend.Op{backend.Register, backend.Notify, backend.Leave} {
+			end.Op = op
+			redistest.Do(q.t, conn, onQueue(end))
+		}
+
 		var heard []string
-		for _, channel := range []string{"c", "old"} {
-			end := backend.Call{Key: "end", Queue: backend.Queue{Who: channel + ".end", Number: 1, Count: 1}}
-			for _, op := range []backend.Op{backend.Register, backend.Notify, backend.Leave} {
-				end.Op = op
-				redistest.Do(q.t, conn, onQueue(end))
+		for {
+			m, err := q.ears[i].Next()
+			require.NoError(q.t, err)
+			if m == backend.WakeUp+end.Who {
+				break
 			}
-			for {
-				m, err := q.ears[i][channel].Next()
-				require.NoError(q.t, err)
-				if m == backend.WakeUp+end.Who {
-					break
-				}
-				heard = append(heard, m)
-			}
+			heard = append(heard, m)
 		}
 		require.Equal(q.t, want, heard, "twin %d", i)
 	}
@@ -224,8 +213,6 @@ func TestRegisterReturnsTheQueuePosition(t *testing.T) {
 	q.put("tk", "no number")
 	require.Zero(t, q.do(raise).QueuePosition.Counter)
 
-	q.enlist("wk", "old")
-	require.GreaterOrEqual(t, q.do(raise).QueuePosition.LegacySince, before)
 	q.woken()
 }
 
@@ -259,7 +246,7 @@ func TestRepliesShowTheStateOfEachLock(t *testing.T) {
 	q.granted(backend.Call{Op: backend.Acquire, Key: "a", Token: "holder", LabelKey: "la", Label: "me"})
 	q.put("b", long)
 	q.granted(backend.Call{Op: backend.Acquire, Key: "c", Token: "r1", Shared: true})
-	q.enlist("d", "somebody else's set")
+	q.putMember("d", "somebody else's set")
 
 	// Readers whose time is up, under a key that another reader has prolonged.
 	q.granted(trying("r1", "", 0))
@@ -313,7 +300,6 @@ func TestAReleaseReservesForTheFirstEntry(t *testing.T) {
 	q := newRules(t)
 	q.granted(trying("holder", "", 0), "nobody queues")
 	q.stand("c.1w", "c.2w")
-	q.enlist("wk", "old")
 	require.Equal(t, backend.Reply{Code: backend.Held}, q.do(trying("t", "c.1w", 1)))
 	q.granted(trying("holder", "", 0), "the holder needs no turn")
 
@@ -346,9 +332,24 @@ func TestAReleaseReservesForTheFirstEntry(t *testing.T) {
 		q.do(leaving(who))
 	}
 	q.woken()
-	require.Equal(t, backend.Reply{Code: backend.Deleted, Woken: true}, q.do(freeing("t")))
-	q.woken("0k")
+	require.Equal(t, backend.Reply{Code: backend.Deleted}, q.do(freeing("t")))
+	q.woken()
 	require.Empty(t, q.holder("k"))
+}
+
+func TestAClaimIsWithdrawnOnlyByItsToken(t *testing.T) {
+	q := newRules(t)
+	claim := func(token string, ttl time.Duration) {
+		q.compare([]backend.Call{{Op: backend.Claim, ClaimKey: "ak", Token: token, TTL: ttl}})
+	}
+
+	claim("first", time.Minute)
+	claim("second", time.Minute)
+	claim("first", 0)
+	require.Equal(t, "second", q.holder("ak"))
+
+	claim("second", 0)
+	require.Empty(t, q.holder("ak"))
 }
 
 func TestAnEntryNeedsBothSetsAndTime(t *testing.T) {
@@ -363,7 +364,7 @@ func TestAnEntryNeedsBothSetsAndTime(t *testing.T) {
 }
 
 // When the first entry leaves the queue or goes to its back, the next one is woken and takes over the reservation, if
-// there is one. After the last entry, older clients are woken and no key is left.
+// there is one. After the last entry, no key is left.
 func TestTheTurnPassesOn(t *testing.T) {
 	q := newRules(t)
 	q.stand("c.1w", "c.2w", "c.3w", "c.4w", "c.5w")
@@ -395,9 +396,8 @@ func TestTheTurnPassesOn(t *testing.T) {
 	require.Equal(t, "reserved:c.0w", q.holder("k"), "also from an entry that was not first")
 	q.do(leaving("c.2w"))
 	q.woken("2c.0w")
-	q.enlist("wk", "old")
 	q.do(leaving("c.0w"))
-	q.woken("0k")
+	q.woken()
 	require.Empty(t, q.mem.Keys())
 	q.state(t.Context())
 }
@@ -410,7 +410,7 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 		crowd = append(crowd, fmt.Sprint("c.", i, "r"))
 		calls = append(calls, fmt.Sprint("2c.", i, "r"))
 	}
-	q.stand(append(crowd, "c.1 older writer", "c.99r")...)
+	q.stand(append(crowd, "c.1f", "c.99r")...)
 	q.do(freeing("writer"))
 	q.woken(calls...)
 	require.Equal(t, "reserved:c.0r", q.holder("k"))
@@ -422,12 +422,6 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 	q.queued(trying("r1", "c.39r", 41))
 	q.queued(trying("writer", "c.39r", 40))
 
-	q.put("ck", "an older writer")
-	require.Equal(t, 1, q.do(entering("c.0r", 1)).QueuePosition.Ahead)
-	require.Equal(t, backend.Reply{Code: backend.Held}, q.do(trying("r1", "c.0r", 1)))
-	require.Equal(t, "reserved:c.0r", q.holder("k"))
-	q.del("ck")
-
 	q.granted(trying("r1", "c.39r", 40))
 	q.granted(trying("r2", "c.0r", 1))
 	q.granted(trying("r2", "", 0), "a reader that holds the lock needs no turn")
@@ -436,15 +430,14 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 	}
 	q.do(freeing("r1"))
 	q.woken(calls[1:]...) // each reader the next one only, and no writer under readers
-	q.do(leaving("c.1 older writer"))
+	q.do(leaving("c.1f"))
 	q.woken("2c.99r")
 	q.granted(trying("r3", "", 0), "only readers queue")
 
-	q.enlist("wk", "old")
 	q.do(freeing("r2"))
-	require.True(t, q.do(freeing("r3")).Woken)
-	q.woken("2c.99r", "0k")
-	require.Empty(t, q.holder("k"), "the last reader reserves nothing for a reader")
+	q.do(freeing("r3"))
+	q.woken("2c.99r")
+	require.Equal(t, "reserved:c.99r", q.holder("k"))
 	q.granted(trying("r4", "c.99r", 42))
 	q.do(entering("c.1w", 1))
 	q.do(freeing("r4"))
@@ -503,9 +496,8 @@ func TestAPauseLeavesTheLockToOthers(t *testing.T) {
 	require.Equal(t, 0, q.do(entering("c.1w", 1)).QueuePosition.Ahead, "something stands at the lock")
 	require.Greater(t, q.do(backend.Call{Op: backend.ReadType, Key: "ek"}).TTL, 45*time.Second)
 
-	q.enlist("wk", "old")
-	require.True(t, q.do(freeing("holder")).Woken)
-	q.woken("2c.1w", "0k")
+	q.do(freeing("holder"))
+	q.woken("2c.1w")
 	require.Empty(t, q.holder("k"))
 	q.queued(trying("t", "c.1w", 1))
 	require.Equal(t, 1, q.do(entering("c.1w", 1)).QueuePosition.Ahead)
@@ -525,7 +517,7 @@ func TestAPauseLeavesTheLockToOthers(t *testing.T) {
 		q.granted(trying("t", "", 0))
 	}
 	q.do(freeing("t"))
-	q.briefly(yielding("t", ""))
+	q.briefly(yielding("t", "c"))
 	q.granted(trying("t", "", 0), "the pause is over")
 }
 
@@ -548,7 +540,6 @@ func TestNotifyWakesTheFirstEntries(t *testing.T) {
 func TestRelease_SucceedsWithoutTheRightToWakeWaiters(t *testing.T) {
 	q := newRules(t)
 	q.stand("c.1w")
-	q.enlist("wk", "old")
 	several := freeing("t")
 	several.Also = []backend.Names{namesOf("j")}
 	for _, lacks := range []string{"-publish", "-@sortedset", "-exists"} {

@@ -139,8 +139,8 @@ func readCode(op backend.Op, v int64, r *backend.Reply) {
 	switch {
 	case op == backend.Acquire && (v == 0 || v == 1):
 		r.Code = [...]backend.Code{backend.Held, backend.OK}[v]
-	case op == backend.Release && v >= 0 && v <= 3:
-		readFreed([]value{{kind: ':', num: v}}, r)
+	case op == backend.Release && (v == 0 || v == 1):
+		r.Code = [...]backend.Code{backend.Gone, backend.Deleted}[v]
 	case op == backend.Raise && v >= 0 && v <= 2:
 		r.Code = [...]backend.Code{backend.Other, backend.Mine, backend.Ahead}[v]
 	case op == backend.Leave, op == backend.Yield, op == backend.Notify, op == backend.Claim, op == backend.Kill:

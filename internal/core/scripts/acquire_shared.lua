@@ -1,5 +1,5 @@
--- Add a reader to a lock, unless a writer holds it or an older client's waiting writer has claimed it.
--- KEYS: lock, claim; then those of turn.lua
+-- Add a reader to a lock, unless a writer holds it or another waiter has the turn.
+-- KEYS: lock; then those of turn.lua
 -- ARGV: token, ttl ms; then those of turn.lua
 -- reply: 1 the caller is a reader, 0 refused
 -- include lib/turn.lua
@@ -10,7 +10,7 @@ if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then --
   return 1 -- a late or repeated acquire must not shorten a lease that a renewal has extended
 end
 
-if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2]) > 0 then
+if what ~= 'none' and what ~= 'shared' then
   return 0
 end
 

@@ -17,8 +17,7 @@
 //	counter       the highest fencing token; beside a queue, the highest number of a fair or asking waiter
 //	mark          says that a token was broken or its ticket redeemed, so that no renewal sets it again
 //	queue, ends   an entry for each waiting process, by its number and by its expiry
-//	waiters       the waiters of older clients, which do not know the queue
-//	claim         a request that the holder release, or that no further reader join
+//	claim         a request that the holder release
 //	crash marker  the token of a holder that has not released; it outlives the lock
 //	seal          the deployment's settings and the server's replication ID, by which clients notice lost data
 //	quarantine    exists while the node must not vote, because locks that it has lost may still be held

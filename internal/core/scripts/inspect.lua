@@ -1,8 +1,8 @@
 -- Read a lock's holder and its queue. Expired readers are removed, and the key is removed with the last one. Otherwise
 -- it would block writers until the TTL of a reader that released early had passed.
--- KEYS: lock, label [, queue, ends [, waiters]]
--- reply: {type, pttl, token, label, {entry, number, …}, {a reader's token, …},
---        {an older client's channel, its arrival in µs, …}, {entry info, …}, number of further entries}
+-- KEYS: lock, label [, queue, ends]
+-- reply: {type, pttl, token, label, {entry, number, …}, {a reader's token, …}, {entry info, …}, number of further
+--        entries}
 --        Each list has at most the first thousand items. token is empty if the type is not string.
 -- include lib/shared.lua
 
@@ -19,7 +19,7 @@ if what == 'string' then
     label = redis.call('GET', KEYS[2])
   end
 end
-local reply = {what, redis.call('PTTL', KEYS[1]), token, label, {}, {}, {}, {}, 0}
+local reply = {what, redis.call('PTTL', KEYS[1]), token, label, {}, {}, {}, 0}
 
 -- An entry counts only until it expires in ends. A member of ends with a line feed is an entry's info.
 local entries = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, 999, 'WITHSCORES') or {}
@@ -34,7 +34,7 @@ if #entries > 0 then
     end
   end
 
-  local queue, notes = reply[5], reply[8]
+  local queue, notes = reply[5], reply[7]
   for i = 1, #entries, 2 do
     if lives[entries[i]] then
       queue[#queue + 1] = entries[i]
@@ -42,7 +42,7 @@ if #entries > 0 then
       notes[#notes + 1] = noteOf[entries[i]]
     end
   end
-  reply[9] = redis.call('ZCARD', KEYS[3]) - #entries / 2
+  reply[8] = redis.call('ZCARD', KEYS[3]) - #entries / 2
 end
 
 if what == 'zset' then
@@ -54,13 +54,5 @@ if what == 'zset' then
   end
   table.sort(readers)
   reply[6] = readers
-end
-
-if KEYS[5] then
-  local waiting = redis.pcall('ZRANGE', KEYS[5], 0, 999, 'WITHSCORES')
-  for i = 2, #waiting, 2 do
-    waiting[i] = string.format('%.0f', tonumber(waiting[i]))
-  end
-  reply[7] = waiting['err'] and {} or waiting
 end
 return reply

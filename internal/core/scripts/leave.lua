@@ -1,5 +1,5 @@
 -- Remove an entry and its info from the queue.
--- KEYS: lock, queue, ends [, waiters]
+-- KEYS: lock, queue, ends
 -- ARGV: entry, entry info ('' = none)
 -- reply: 1
 -- include lib/pass.lua
@@ -10,5 +10,5 @@ redis.call('ZREM', KEYS[2], ARGV[1])
 redis.call('ZREM', KEYS[3], ARGV[1], ARGV[2])
 
 -- A release may have woken this entry, or reserved the lock for it. The next waiter would not hear of that.
-pass(KEYS[1], KEYS[4], KEYS[2], KEYS[3], ARGV[1], led, now)
+pass(KEYS[1], KEYS[2], KEYS[3], ARGV[1], led, now)
 return 1

@@ -1,10 +1,8 @@
 -- A waiter's poll: write or refresh its entry, and return its position and the lock's state.
--- KEYS: lock, queue, ends, counter, waiters, claim, label. Pass the queue key in place of any of the last four that is
---       not needed.
+-- KEYS: lock, queue, ends, counter, label. Pass the queue key in place of either of the last two if it is not needed.
 -- ARGV: entry, number (0 = write no entry), entry ttl ms, entry info, previous entry info ('' = none), value to raise
 --       the counter to (0 = unchanged), cap on the count of entries ahead
--- reply: {offer, counter, length, entries ahead, ms to wait for them, arrival of an older client's first waiter, {the
---        lock's state, see sight.lua}}
+-- reply: {offer, counter, length, entries ahead, ms to wait for them, {the lock's state, see sight.lua}}
 -- include lib/pass.lua
 
 local MOST = 9006099743113216 -- 2^53 - 2^40, well within the integers that a Lua number holds exactly
@@ -12,11 +10,6 @@ local lock, queue, ends, who, lease = KEYS[1], KEYS[2], KEYS[3], ARGV[1], tonumb
 
 local function key(i)
   return KEYS[i] ~= queue and KEYS[i]
-end
-
--- The score of a set's first or last member, 0 for none.
-local function edge(set, at)
-  return math.min(tonumber(redis.pcall('ZRANGE', set, at, at, 'WITHSCORES')[2]) or 0, MOST)
 end
 
 local t = redis.call('TIME')
@@ -64,12 +57,12 @@ if ARGV[2] ~= '0' then
     till = now + lease
   end
   if led and head ~= who then
-    pass(lock, key(5), queue, ends, who, true, now)
+    pass(lock, queue, ends, who, true, now)
   end
 end
 
 -- Count the entries ahead. Readers hold the lock together, so a reader gets only 0 (it has the turn) or 1.
-local seen, ahead = sight(0, lock, key(7)), 0
+local seen, ahead = sight(0, lock, key(5)), 0
 if not reads(who) then
   for _, other in ipairs(head ~= who and redis.call('ZRANGE', queue, 0, ARGV[7] - 1) or {}) do
     if other == who then
@@ -77,7 +70,7 @@ if not reads(who) then
     end
     ahead = ahead + 1
   end
-elseif key(6) and redis.call('EXISTS', KEYS[6]) == 1 or head and not reads(head) then
+elseif head and not reads(head) then
   ahead = 1
 elseif not seen or seen[2] == 'shared' or reserved(seen[4]) then -- behind a writer, polls do not scan the readers
   ahead = front(queue, ends, function(other) return other == who end) and 0 or 1
@@ -91,5 +84,6 @@ end
 
 -- offer is a number that would put a new waiter behind all others. The wait has 1 ms more, since an entry is still live
 -- in the ms of its expiry.
-local offer = math.max(micros, counter + 1, edge(queue, -1) + 1)
-return {offer, counter, redis.call('ZCARD', queue), ahead, ahead > 0 and till and till - now + 1 or 0, key(5) and edge(KEYS[5], 0) or 0, {seen}}
+local last = math.min(tonumber(redis.pcall('ZRANGE', queue, -1, -1, 'WITHSCORES')[2]) or 0, MOST)
+local offer = math.max(micros, counter + 1, last + 1)
+return {offer, counter, redis.call('ZCARD', queue), ahead, ahead > 0 and till and till - now + 1 or 0, {seen}}

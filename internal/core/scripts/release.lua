@@ -8,10 +8,9 @@
 -- did not vote for the lease. If there is a queue, the lock is reserved for its first entry. The locks may be those of
 -- one holder, or a bundle of several holders' releases. They share each command, which costs far more than a further
 -- key in it, so no lock may be given twice.
--- KEYS: n locks [, n labels] [, crash marker] [, n waiters [, n queues, n ends]]
--- ARGV: ms to keep the keys (0 = delete; used by WithMinHold), number of a lock's keys before waiters, each lock's token
--- reply: for each lock 1 released, 0 absent or another holder; plus 2 if an older client's waiter was woken. The reply
---        for one lock is no list.
+-- KEYS: n locks [, n labels] [, crash marker] [, n queues, n ends]
+-- ARGV: ms to keep the keys (0 = delete; used by WithMinHold), number of a lock's keys before its queue, each lock's token
+-- reply: for each lock 1 released, 0 absent or another holder. The reply for one lock is no list.
 local KEYS, ARGV, call = KEYS, ARGV, redis.call
 local keep, n = ARGV[1] ~= '0' and ARGV[1], #ARGV - 2
 
@@ -56,9 +55,9 @@ end
 if not keep and own < #KEYS and redis.pcall('EXISTS', unpack(KEYS, own + 1)) ~= 0 then
   -- include lib/next.lua
   for i = 1, n do
-    -- The three groups after own have the lock's waiters, queue and ends. tell wakes the next waiter.
+    -- The two groups after own have the lock's queue and ends. tell wakes the next waiter.
     local at = own + i
-    reply[i] = reply[i] + tell(KEYS[i], KEYS[at], KEYS[at + n], KEYS[at + 2 * n], ARGV[2 + i])
+    tell(KEYS[i], KEYS[at], KEYS[at + n], ARGV[2 + i])
   end
 end
 

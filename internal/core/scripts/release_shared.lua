@@ -1,7 +1,7 @@
 -- Remove one reader from a lock. If the lock is then free, wake the next waiter as release.lua does.
--- KEYS: lock [, waiters [, queue, ends]]
+-- KEYS: lock [, queue, ends]
 -- ARGV: token, ms to keep the reader (0 = remove), max TTL ms
--- reply: 1 the reader was present, 0 it was not; plus 2 if an older client's waiter was woken
+-- reply: 1 the reader was present, 0 it was not
 -- include lib/shared.lua
 
 local now, keep, trusted, freed = clock(), tonumber(ARGV[2]), tonumber(ARGV[3]), 0
@@ -27,4 +27,5 @@ if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
 end
 
 -- include lib/next.lua
-return freed + tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[1], true)
+tell(KEYS[1], KEYS[2], KEYS[3], ARGV[1])
+return freed

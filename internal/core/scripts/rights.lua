@@ -1,6 +1,6 @@
 -- Find the commands of a lock that the server lacks, or that the ACL denies to this user. Each command is tried in a form
 -- that writes nothing, provided that the keys do not exist.
--- KEYS: lock, label, mark, waiters, fencing counter, queue, ends, queue counter, claim
+-- KEYS: lock, label, mark, fencing counter, queue counter, queue, ends
 -- ARGV: a channel without subscribers
 -- reply: a line for each command that has failed, with its name, a blank and its first error
 local lines, failed = {}, {}
@@ -24,18 +24,15 @@ for _, command in ipairs({'DEL', 'EXISTS', 'TYPE', 'PTTL'}) do
 end
 try('PEXPIRE', KEYS[1], 1)
 
-for _, key in ipairs({KEYS[4], KEYS[6], KEYS[7]}) do
+for _, key in ipairs({KEYS[6], KEYS[7]}) do
   try('ZADD', key, 'XX', 0, 'nobody')
 end
-for i = 8, 9 do
-  try('SET', KEYS[i], '', 'XX', 'PX', 1)
-end
 
-try('ZREM', KEYS[4], 'nobody')
-try('ZSCORE', KEYS[4], 'nobody')
-try('ZCARD', KEYS[4])
-try('ZRANGE', KEYS[4], 0, 0)
-try('ZRANGEBYSCORE', KEYS[4], 0, 0)
-try('ZPOPMIN', KEYS[4])
+try('ZREM', KEYS[6], 'nobody')
+try('ZSCORE', KEYS[6], 'nobody')
+try('ZCARD', KEYS[6])
+try('ZRANGE', KEYS[6], 0, 0)
+try('ZRANGEBYSCORE', KEYS[6], 0, 0)
+try('ZPOPMIN', KEYS[6])
 try('PUBLISH', ARGV[1], '')
 return lines

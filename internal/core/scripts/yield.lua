@@ -1,6 +1,6 @@
 -- Pause the queue, so that a free lock is left to callers outside the queue.
--- KEYS: queue, ends [, counter]
--- ARGV: the holder's token, ms, channel ('' = whichever entry is first)
+-- KEYS: queue, ends, counter
+-- ARGV: the holder's token, ms, the holder's channel
 -- reply: 1
 -- include lib/queue.lua
 
@@ -9,10 +9,10 @@ local head = first(KEYS[1], KEYS[2], now)
 
 -- Only fair and asking waiters raise the counter to their number, so a higher number belongs to a plain waiter.
 local function plain()
-  return KEYS[3] and tonumber(redis.call('ZSCORE', KEYS[1], head)) > (tonumber(redis.call('GET', KEYS[3]) or 0) or 0)
+  return tonumber(redis.call('ZSCORE', KEYS[1], head)) > (tonumber(redis.call('GET', KEYS[3]) or 0) or 0)
 end
 
-if ARGV[3] == '' or not head or string.match(head, '^[^.]*') == ARGV[3] or plain() then
+if not head or string.match(head, '^[^.]*') == ARGV[3] or plain() then
   -- The second member names the holder, so that its own release does not end the pause (lib/next.lua).
   local till = string.format('%.0f', now + ms)
   redis.call('ZADD', KEYS[2], till, 'yield', till, 'yield:' .. ARGV[1])

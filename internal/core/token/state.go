@@ -18,7 +18,6 @@ type Token struct {
 	Redeems    *Redemption // nil unless the acquire redeems a ticket
 	Label      string
 	LabelKey   string // backend.LabelKey; "" without a label
-	WakeKey    string // key of the older clients' waiter list; "" if a release wakes no waiter
 	QueueKey   string // key of the lock's queue
 	EndsKey    string // key of the expiry times of the queue's entries
 	CrashKey   string // key of the crash marker that the Release deletes; set before the Release is submitted
@@ -50,16 +49,13 @@ type Token struct {
 
 // SetKeys sets the lock's name and its keys, which share one allocation.
 func (t *Token) SetKeys(prefix, name string) {
-	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
-	keyLen := len(prefix) + len(name)
+	all := backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
+	queueLen := len(backend.QueuePrefix) + len(prefix) + len(name)
 
 	t.Name = name
-	t.WakeKey = all[:len(backend.WakePrefix)+keyLen]
-	t.Key = t.WakeKey[len(backend.WakePrefix):]
-
-	all = all[len(t.WakeKey):]
-	t.QueueKey = all[:len(backend.QueuePrefix)+keyLen]
-	t.EndsKey = all[len(t.QueueKey):]
+	t.QueueKey = all[:queueLen]
+	t.Key = t.QueueKey[len(backend.QueuePrefix):]
+	t.EndsKey = all[queueLen:]
 }
 
 // Several holds the additional data of a token for several locks. The first lock's keys are in the Token.

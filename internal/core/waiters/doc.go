@@ -47,14 +47,12 @@
 //     votes. Only a line polls. A view is one node's answer to a poll, and a report passes the views to the first caller,
 //     which makes its error from them.
 //   - A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
-//     callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list
-//     instead of the queue.
+//     callers, which are all the others.
 //   - A number is a place in the queue. It is roughly the nodes' time, in µs, at which the waiter arrived. Each answer to a
 //     poll has an offer: the number that this node would give to a new waiter. A line computes the numbers of plain callers
 //     from that, while a fair or asking caller needs a poll of its own.
 //   - A multi-lock wants all of several locks. Its anchor is the one of them in whose queue it waits.
-//   - A semaphore wants any one of several locks, its permits, and has a queue of its own. It mostly has no anchor. It
-//     takes a permit as one, and queues there too, only to compete with older clients, which know no other queues.
+//   - A semaphore wants any one of several locks, its permits, and has a queue of its own.
 //   - A NoWait line is that of a semaphore's call that does not wait: it polls to find a free permit, and joins no queue.
 //   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that got no
 //     quorum or won too late, and where the queue or the wake-ups do not work.

@@ -22,7 +22,7 @@ type queueEntry struct {
 	Want
 	Who    string   // the entry's name in the queues; see backend.Entry
 	Keys   []string // the keys of a multi-lock's locks or of a semaphore's permits
-	Queues []string // the keys whose queues the entry may join: Keys, then the key of the single lock or semaphore
+	Queues []string // the keys whose queues the entry may join: a multi-lock's Keys, or the key of the single lock or semaphore
 
 	// infos is the only field that changes. By queue, it has the EntryInfo that pollCalls last wrote there, or "" if the entry is
 	// not in that queue. So a Leave is sent only where it is needed.
@@ -51,7 +51,7 @@ type pollCall struct {
 // QueueCall returns a call that operates on the queue of the lock at key.
 func QueueCall(op backend.Op, key, bucket string) backend.Call {
 	return backend.Call{
-		Op: op, Key: key, RoutingKey: bucket, WakeKey: backend.WakePrefix + key,
+		Op: op, Key: key, RoutingKey: bucket,
 		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
 	}
 }
@@ -65,7 +65,7 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 	info.Who = e.Who
 
 	for i, key := range e.Queues {
-		if !e.belongsIn(i, p.Anchor) {
+		if p.Anchor != NoAnchor && p.Anchor != i {
 			calls = e.appendLeave(calls, i)
 			continue
 		}
@@ -79,19 +79,11 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		a.Lease = entryTTL // the TTL of the entry, not of a lock
 		a.Count = 1        // the most entries ahead that the node counts
 
-		switch e.Kind {
-		case Shared:
-			// A waiting writer of an older client keeps new readers out with this key.
-			a.ClaimKey = backend.ClaimPrefix + key
-		case Permit:
+		if e.Kind == Permit {
 			// A semaphore needs its exact place to choose permits, while other lines ask only whether anybody is ahead.
-			// Only the semaphore's own queue, which is the last one, gives that place. readPermits reads the locks.
+			// Its queue belongs to no lock: readPermits reads the permits.
 			a.Count = MaxLocks
 			a.Locks = nil
-			a.IgnoreReply = i < e.Locks
-			if i == e.Locks {
-				a.WakeKey = "" // older clients wait only at the permits
-			}
 		}
 
 		// A poll without a number writes no entry, so there will be nothing to remove.
@@ -103,23 +95,6 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		calls = append(calls, a)
 	}
 	return calls
-}
-
-// belongsIn reports whether the entry belongs in the queue with the given index, for the given plannedPoll.Anchor.
-func (e *queueEntry) belongsIn(queue, anchor int) bool {
-	if e.Kind == Permit {
-		return queue == anchor || queue == e.Locks
-	}
-	return queue == anchor || anchor == NoAnchor
-}
-
-// nextQueues returns the keys of the queues that hold the waiters behind this entry. After a win with a short lease,
-// the first of those waiters is woken to learn when it expires.
-func (e *queueEntry) nextQueues() []string {
-	if e.Kind == Multi {
-		return e.Queues
-	}
-	return e.Queues[len(e.Keys):]
 }
 
 // readPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
@@ -200,7 +175,6 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 		v.Length = max(v.Length, p.Length)
 		v.Ahead = max(v.Ahead, p.Ahead)
 		v.Wait = max(v.Wait, p.Wait)
-		v.LegacySince = max(v.LegacySince, p.LegacySince)
 		for _, lock := range call.Locks {
 			v.Blocked[lock] = p.Ahead > 0
 		}
@@ -213,18 +187,14 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 
 		x.Index = call.Locks[x.Index]
 		v.Seen = append(v.Seen, x)
-		v.Blocked[x.Index] = v.Blocked[x.Index] || !kind.canAcquireOver(&x, call.Who)
+		v.Blocked[x.Index] = v.Blocked[x.Index] || !kind.canAcquireOver(&x)
 	}
 }
 
-// canAcquireOver reports whether a line of this kind, whose entry is who, can acquire a lock although its key exists.
-func (k Kind) canAcquireOver(key *backend.KeyState, who string) bool {
-	// An attempt that has the turn overrides any reservation. A semaphore mostly tries without the turn of the permit's
-	// queue, so it counts only on a reservation for its own entry.
+// canAcquireOver reports whether a line of this kind can acquire a lock although its key exists.
+func (k Kind) canAcquireOver(key *backend.KeyState) bool {
+	// An attempt that has the turn overrides any reservation. A semaphore is in no permit's queue, so it has no turn there.
 	if k != Permit && key.IsReservation() {
-		return true
-	}
-	if key.Token == backend.Reserved+who {
 		return true
 	}
 

@@ -35,11 +35,8 @@ func (ls *Lines[L, W]) isTurnOver(h *Holder[L]) bool {
 	return lasted > turnLength(0) && lasted > turnLength(ls.set.QuorumRoundTrip())
 }
 
-// showsRival reports whether a legacy waiter waits, or the queue has an entry besides any of the line's own.
+// showsRival reports whether the queue has an entry besides any of the line's own.
 func showsRival(p *backend.QueuePosition, hasEntry bool) bool {
-	if p.LegacySince != 0 {
-		return true
-	}
 	if hasEntry {
 		return p.Length > 1
 	}

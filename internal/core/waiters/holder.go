@@ -26,9 +26,9 @@ type Holder[L any] struct {
 
 	inUse bool // a caller has the lease; false while it is being handed over or released
 
-	// What has been found out since the lock was won. Neither is ever cleared.
-	broken bool // a poll found the lease gone, or Break is deleting it: it is not handed over, and no line waits for it
-	yields bool // a legacy waiter is next, so the release has to leave the lock to it
+	// broken is set once a poll has found the lease gone, or Break is deleting it. The lease is then not handed over, and
+	// no line waits for it.
+	broken bool
 }
 
 // AddHolder records that this process has acquired the lease h. w is the caller that acquired it, or nil if that caller
@@ -58,14 +58,6 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	if w != nil {
 		h.served = w.Data.line.Want
 	}
-
-	// A legacy waiter has no place in the queue, so h may have overtaken one. The line's polls show that. Without a
-	// poll, the only sign is that the last release of this process woke one.
-	if w != nil && w.Data.line.hasPolled() {
-		h.yields = w.Data.line.hasLegacyWaiter()
-	} else if len(ls.memos) > 0 {
-		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now())
-	}
 }
 
 // BeforeRelease sends the calls that must reach the nodes before the release of h: polls that update the entries of
@@ -90,11 +82,9 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 		}
 	}
 
-	// The caller that has asked may not be in the queue, and a legacy waiter never is. Without a yield, the lock would
-	// go to a queued waiter or back to this process.
-	yieldsToAsker := wanted    //mutant:NoYield false
-	yieldsToLegacy := h.yields //mutant:OlderIgnored false
-	if !yieldsToAsker && !yieldsToLegacy {
+	// The caller that has asked may not be in the queue. Without a yield, the lock would go to a queued waiter or back
+	// to this process.
+	if !wanted { //mutant:NoYield true
 		return
 	}
 
@@ -102,23 +92,20 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 		c := QueueCall(backend.Yield, key, bucket)
 		c.Token = h.Token.ID
 		c.TTL = ls.yieldTime()
-		if wanted {
-			// With a Channel, a node skips the pause if its first entry is a fair or asking one of another process,
-			// which then gets the lock at once. An asking process outside the queue may need two round trips to join.
-			c.Channel = ls.subs.channel
-			c.CounterKey = backend.QueueCounterPrefix + key
-			c.TTL += clock.CeilMillis(ls.set.Timeout)
-		}
+		// A node skips the pause if its first entry is a fair or asking one of another process, which then gets the lock
+		// at once.
+		c.Channel = ls.subs.channel
+		c.CounterKey = backend.QueueCounterPrefix + key
 
 		ls.broadcast(c)
 		ls.addMemo(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)
 	}
 }
 
-// yieldTime returns how long a released lock is left to a caller that is not in the queue. That caller's round trip may
-// take as long as the node timeout.
+// yieldTime returns how long a released lock is left to a caller that is not in the queue. That caller may need two round
+// trips to join, and each may take as long as the node timeout.
 func (ls *Lines[L, W]) yieldTime() time.Duration {
-	return clock.CeilMillis(ls.set.Timeout + 2*ls.set.RoundTrip())
+	return clock.CeilMillis(2*ls.set.Timeout + 2*ls.set.RoundTrip())
 }
 
 // AfterRelease wakes the waiters that the release script of h does not wake: those of a lock that is kept for its min
@@ -178,20 +165,6 @@ func semaphoreQueueOf(key string) string {
 		}
 	}
 	return ""
-}
-
-// RecordLegacyWakeUp records that the release of h woke a legacy waiter, so that the next release yields to it. A legacy
-// waiter gets no reservation, and this process may already hold the lock again when the node's reply arrives.
-func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-
-	if current := ls.held[h.Token.Name]; current != nil && current != h {
-		current.yields = true
-		return
-	}
-
-	ls.addMemo(memo{h.Token.Name, wokeLegacy}, ls.yieldTime())
 }
 
 // RemoveHolder unregisters h, whose lease has ended, and resumes the lines that waited for it.
@@ -279,9 +252,8 @@ type memo struct {
 type memoKind uint8
 
 const (
-	yielded    memoKind = iota // this process left the lock to others, so even a first attempt respects the queue
-	wokeLegacy                 // a release by this process woke a legacy waiter
-	asked                      // this process asked the holder to release the lock
+	yielded memoKind = iota // this process left the lock to others, so even a first attempt respects the queue
+	asked                   // this process asked the holder to release the lock
 )
 
 // maxMemos limits the number of memos. Dropping one costs a waiter one turn.

@@ -154,7 +154,6 @@ func (l *lineState[T]) remove(c *Caller[T], won bool, now time.Duration) {
 		l.misses = 0
 		l.anchor = NoAnchor
 		l.gathers = 0
-		l.permitTokens = nil
 		l.markServed(now)
 	case !l.hasPolled():
 		l.tryAt = now
@@ -406,7 +405,7 @@ func (l *lineState[T]) beginTry(c *Caller[T]) {
 	l.trying++
 
 	switch {
-	case l.Kind == Permit && c.Permit != l.anchor:
+	case l.Kind == Permit:
 		// The line is not in the queue of this permit, so it has no turn to present there.
 	case l.hasEntry() && l.number() != 0:
 		l.pinNumber()

@@ -221,7 +221,7 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	// An expiry wakes nobody. So the next waiter is woken now, to learn when the lease expires.
 	wonShortLease := won && w.Data.ExpiresEarly
 	if wonShortLease && li.hasEntry() && !ls.closed {
-		for _, key := range li.entry.nextQueues() {
+		for _, key := range li.entry.Queues {
 			ls.notify(key, li.Bucket, 1)
 		}
 	}

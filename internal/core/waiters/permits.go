@@ -7,13 +7,11 @@ import (
 
 // This file decides which permits the line of a semaphore tries. fullread.go decides how it reads them.
 
-// permitState is what the line of a semaphore remembers of its permits. It guides which permit the line tries, and in
-// whose queue it also waits.
+// permitState is what the line of a semaphore remembers of its permits. It guides which permit the line tries.
 type permitState struct {
-	avoid        map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit
-	refused      []int                 // the permits that have refused a NoWait line, which it tries last
-	ceded        ceded                 // replaced by takeUnclaimed when this line has no share of the free permits
-	permitTokens []string              // by permit: its holder at the last poll; watchPermits clears it unless the line is first
+	avoid   map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit
+	refused []int                 // the permits that have refused a NoWait line, which it tries last
+	ceded   ceded                 // replaced by takeUnclaimed when this line has no share of the free permits
 }
 
 // freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
@@ -157,30 +155,6 @@ func (l *lineState[T]) pickAnyPermit(s *situation) (try []*Caller[T]) {
 
 	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
 	return l.Callers[:1]
-}
-
-// watchPermits makes the first line of a semaphore also queue for a permit whose holder changed between two polls.
-// Older clients use only the queues of the individual permits, and would pass that permit among themselves forever.
-func (l *lineState[T]) watchPermits() {
-	if l.Kind != Permit {
-		return
-	}
-
-	before := l.permitTokens
-	l.permitTokens = nil
-	if !l.hasEntry() || !l.isNext() {
-		l.anchor = NoAnchor
-		return
-	}
-
-	snapshot := l.snapshot()
-	for permit := range l.Locks {
-		l.permitTokens = append(l.permitTokens, snapshot.Token(permit, l.quorum))
-		changedHands := before != nil && before[permit] != l.permitTokens[permit] && l.permitTokens[permit] != ""
-		if changedHands && l.anchor == NoAnchor && l.trying == 0 {
-			l.anchor = permit
-		}
-	}
 }
 
 // avoidPermit keeps the line from trying a permit that looks free during the pause that WithCrashPause imposes

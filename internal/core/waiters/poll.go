@@ -1,7 +1,6 @@
 package waiters
 
 import (
-	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -40,8 +39,7 @@ func entryTTLFor(roundTrip time.Duration) time.Duration {
 // wakeSpread returns how long a line that one node has woken waits for the other nodes' wake-ups before it polls.
 func wakeSpread(s *situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
 
-// NoAnchor is the Anchor of a poll that singles out no lock or permit. A multi-lock then waits in the queues of all its
-// locks, and a semaphore only in the one queue that it has for all its permits.
+// NoAnchor is the Anchor of a poll that singles out no lock. A multi-lock then waits in the queues of all its locks.
 const NoAnchor = -1
 
 // plannedPoll describes one round of calls to all nodes.
@@ -49,7 +47,7 @@ type plannedPoll struct {
 	Seq     uint32
 	Number  int64 // the entry's number; 0 to write no entry, and leave any earlier one to expire
 	Highest int64 // the nodes are to offer only numbers above this one, which a caller of the line has; 0 for none
-	Anchor  int   // the index of the one lock of a multi-lock, or the one permit, in whose queue the entry waits
+	Anchor  int   // the index of the one lock of a multi-lock in whose queue the entry waits
 }
 
 // polls is the state of a line's polls. All times are the driver's, as in situation.Now.
@@ -59,7 +57,7 @@ type polls struct {
 	// The last poll. beginPoll raises seq and sets polling. completePoll clears polling when a quorum has answered, and
 	// giveUpPoll when none can, or none has by pollAt. failed stays set until a later poll succeeds. Meanwhile the line
 	// does not rely on the queue: its first caller tries after each backoff.
-	seq     uint32 // counts the polls begun; an answer to an earlier one only updates legacy
+	seq     uint32 // counts the polls begun; an answer to an earlier one is ignored
 	polling bool
 	failed  bool // the last poll that has ended got no quorum, or showed that the queue is unusable, as when an ACL denies its keys
 
@@ -90,9 +88,9 @@ type polls struct {
 	woken     []bool      // by node: a wake-up has arrived
 	wakes     int         // how many of woken are set
 
-	// The other waiters. These fields outlast the views, since they are needed when this process releases the lock.
-	hasRival bool   // the queue had another waiter when a quorum last answered
-	legacy   []bool // by node: its last answer showed a legacy waiter that came before this line
+	// hasRival reports that the queue had another waiter when a quorum last answered. It outlasts the views, since it is
+	// needed when this process releases the lock.
+	hasRival bool
 }
 
 // hasPolled reports whether the line has begun a poll.
@@ -110,10 +108,6 @@ func (l *lineState[T]) hasJoined() bool {
 	}
 	return l.joined && !l.polling && !l.isOutdated()
 }
-
-// hasLegacyWaiter reports whether a legacy waiter came before this line. It has no place in the queue, so this line may
-// win first, and then has to leave the lock to it at the release.
-func (l *lineState[T]) hasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
 // awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
 func (l *lineState[T]) awaitsHandOver(s *situation) bool {
@@ -166,7 +160,6 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	l.seq++
 	if l.woken == nil {
 		l.woken = make([]bool, l.nodes)
-		l.legacy = make([]bool, l.nodes)
 	}
 	l.views = make([]*nodeView, l.nodes)
 	l.goodViews = 0
@@ -264,8 +257,6 @@ func (l *lineState[T]) handleSubscriptionChange(now time.Duration) {
 // handleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
 // an attempt has begun since.
 func (l *lineState[T]) handleView(seq uint32, node int, v *nodeView, now time.Duration) {
-	// Even a late answer may show a legacy waiter, which waits at only one node.
-	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
 	}
@@ -281,15 +272,6 @@ func (l *lineState[T]) handleView(seq uint32, node int, v *nodeView, now time.Du
 		// So many nodes have failed that no quorum is left to wait for.
 		l.giveUpPoll(now)
 	}
-}
-
-// isBehindLegacyWaiter reports whether v shows a legacy waiter that came before the line's entry, or any
-// legacy waiter if the line has none. Both are dated by the nodes' time.
-func (l *lineState[T]) isBehindLegacyWaiter(v *nodeView) bool {
-	if v.Err != nil || v.LegacySince == 0 {
-		return false
-	}
-	return v.LegacySince < l.sentNumber || !l.hasEntry()
 }
 
 // completePoll ends a poll that a quorum has answered. The answers of the other nodes are still added to the views.
@@ -310,7 +292,6 @@ func (l *lineState[T]) completePoll(now time.Duration) {
 	l.failed = l.offer == 0
 
 	l.hasRival = l.count(func(v *nodeView) bool { return showsRival(&v.QueuePosition, l.hasEntry()) }) > 0
-	l.watchPermits()
 }
 
 // giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that

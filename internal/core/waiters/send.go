@@ -23,9 +23,9 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	for _, name := range li.names {
 		e.Keys = append(e.Keys, ls.set.Prefix+name)
 	}
-	e.Queues = slices.Clone(e.Keys)
+	e.Queues = e.Keys
 	if li.Kind != Multi {
-		e.Queues = append(e.Queues, ls.set.Prefix+li.name)
+		e.Queues = []string{ls.set.Prefix + li.name}
 	}
 
 	li.entry = e

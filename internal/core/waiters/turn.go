@@ -62,8 +62,8 @@ func (l *lineState[T]) takeReport(s *situation) *Report {
 
 // isOpen reports whether a quorum of nodes has woken the line or shown that it could acquire its locks.
 func (l *lineState[T]) isOpen() bool {
-	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
-	wakeIsEnough := l.Kind != Multi && !l.hasLegacyWaiter()
+	// A wake-up is about one lock only.
+	wakeIsEnough := l.Kind != Multi
 
 	open := 0
 	for i, v := range l.views {
@@ -83,12 +83,10 @@ func (l *lineState[T]) isOpenIn(v *nodeView) bool {
 	return v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true)
 }
 
-// anchoring records in which queues a multi-lock or a semaphore waits.
+// anchoring records in which queues a multi-lock waits.
 type anchoring struct {
-	// anchor is the one lock of a multi-lock in whose queue the entry waits (moveAnchor, copyAnchor). For a semaphore
-	// it is a permit in whose queue the entry waits besides the semaphore's own, since older clients would otherwise
-	// pass that permit among themselves (watchPermits). A win resets it to NoAnchor. For a multi-lock, so does a
-	// refusal while the polls fail.
+	// anchor is the one lock of a multi-lock in whose queue the entry waits (moveAnchor, copyAnchor). A win resets it
+	// to NoAnchor, and so does a refusal while the polls fail.
 	anchor int
 
 	// A multi-lock gathers when it has the turn at its anchor: it waits in the queues of all its locks, with NoAnchor.

@@ -92,7 +92,7 @@ var otherFields = map[string]string{
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
 var tokenFields = []string{
-	"Name", "Key", "RoutingKey", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "WakeKey", "QueueKey", "EndsKey", "MinHold", "KeepUntil",
+	"Name", "Key", "RoutingKey", "ID", "Redeems", "CrashKey", "Label", "LabelKey", "QueueKey", "EndsKey", "MinHold", "KeepUntil",
 	"Several", "Shared", "Recurs", "OnlyMine", "Proposal", "Turn", "Ended", "KeepUntilExpiry", "LongUntil", "Newest", "Sent",
 }
 

@@ -29,8 +29,8 @@ var rightsScript = scripts.Load("rights")
 // a line for each command that has failed.
 func rightsCall(key, name string) backend.Call {
 	keys := []string{
-		key, backend.LabelKey(key), backend.MarkKey(key, name), backend.WakePrefix + key, backend.FencePrefix + key,
-		backend.QueuePrefix + key, backend.EndsPrefix + key, backend.QueueCounterPrefix + key, backend.ClaimPrefix + key,
+		key, backend.LabelKey(key), backend.MarkKey(key, name), backend.FencePrefix + key,
+		backend.QueueCounterPrefix + key, backend.QueuePrefix + key, backend.EndsPrefix + key,
 	}
 	return backend.Evaluation{Script: rightsScript, Keys: keys, Args: []string{backend.ChannelPrefix + name}, Outcome: backend.List.Outcome}.Call("")
 }

@@ -1,13 +1,12 @@
 -- Shared by leave.lua and register.lua. When an entry leaves the front of the queue, the next one must be told, or a
 -- free lock would stay unused until its next poll.
--- include lib/wake.lua
 -- include lib/queue.lua
 -- include lib/rouse.lua
 -- include lib/sight.lua
 
 -- Pass on an entry's reservation, and its turn if it was first (led). A reader wakes only the next entry, which may
 -- have been behind a writer that has left. Waking all of them would take n * n messages for n readers.
-local function pass(lock, waiters, queue, ends, who, led, now)
+local function pass(lock, queue, ends, who, led, now)
   --mutant:NoPassOn return
   local head, till = first(queue, ends, now)
   local seen = sight(0, lock)
@@ -17,9 +16,6 @@ local function pass(lock, waiters, queue, ends, who, led, now)
   if kept and not head then
     -- include lib/delete.lua
     delete(lock)
-    if waiters then
-      wake(waiters, lock)
-    end
   elseif kept then
     redis.call('SET', lock, RESERVED .. head, 'PX', math.max(math.min(seen[3], till - now), 1))
   end

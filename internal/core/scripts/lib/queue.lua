@@ -32,9 +32,9 @@ local function reserved(value)
   return type(value) == 'string' and string.sub(value, 1, #RESERVED) == RESERVED
 end
 
--- Whether an entry is a reader's. An older client's entry ends with a label, so the last letter alone does not tell.
+-- Whether an entry is a reader's.
 local function reads(who)
-  return string.find(who, '^[^.]*%.%d+r$')
+  return string.sub(who, -1) == 'r'
 end
 
 -- Visit the readers at the front of the queue until visit returns true. Returns false if a live entry of another kind

@@ -11,8 +11,7 @@ local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)
 n, reader = tonumber(n), reader == '1' -- the Lua of miniredis rejects a string as a loop limit
 
 -- Most readers find neither a queue nor a reservation, and the code below would double their cost.
-if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or
-  redis.call('TYPE', keys[1])['ok'] == 'string' then
+if not reader or redis.call('EXISTS', keys[2], keys[3]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
   -- include lib/queue.lua
 
   local function has_turn(queue, ends, free, now)
@@ -34,12 +33,9 @@ if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or
     return not head or head == who or reader and front(queue, ends, function(other) return other == who end)
   end
 
-  -- Whether only the queue keeps the caller from its locks. If a claim or a holder does, the acquire refuses by itself.
+  -- Whether only the queue keeps the caller from its locks. If a holder does, the acquire refuses by itself.
   local function is_queued()
     local now, kinds, kept = clock(), {}, {}
-    if reader and redis.call('EXISTS', KEYS[2]) == 1 then
-      return false
-    end
 
     -- kinds gets the locks that the caller could take, and kept the reserved ones. A lock that it holds needs no turn.
     for i = 1, n do
