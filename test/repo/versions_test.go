@@ -74,7 +74,9 @@ func TestEveryModuleHasTheOldestGoRedisOrTheNewest(t *testing.T) {
 	}
 }
 
-// serviceWith returns the directory of a tidy service that uses Redis, Prometheus and testify, but not yet the lock.
+// serviceWith returns the directory of a tidy service that uses Redis, Prometheus and testify, but not yet the lock. It
+// also imports x/text, whose version Prometheus chooses: Go reads a module's requirements only once the build uses it, and
+// those of that version are not the lock's doing.
 func serviceWith(t *testing.T, redisVersion string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,7 +84,7 @@ func serviceWith(t *testing.T, redisVersion string) string {
 	require.NoError(t, err)
 	writeFiles(t, dir, map[string]string{
 		"go.mod":       "module example.org/service\ngo 1.25.0",
-		"main.go":      `package main; import (_ "` + goRedis + `"; _ "` + clientGolang + `/prometheus/promhttp"); func main() {}`,
+		"main.go":      `package main; import (_ "` + goRedis + `"; _ "` + clientGolang + `/prometheus/promhttp"; _ "golang.org/x/text/transform"); func main() {}`,
 		"main_test.go": `package main; import _ "github.com/stretchr/testify/require"`,
 	})
 	goCommand(t, "-C", dir, "mod", "edit", "-replace", self+"="+checkout,
