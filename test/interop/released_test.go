@@ -10,15 +10,14 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redsync"
 )
 
-// Mutexes of a release and of this commit exclude each other. 0.2 renewed a long lock instead of writing its expiry. It
-// takes a key that outlasts the max TTL for a ticket's, and must leave it alone.
-func TestTheReleasedPackage(t *testing.T) { releases.Each(t, releases.V02, playReleasedPackage) }
-
-func playReleasedPackage(t *testing.T, r releases.Release) {
-	program, addr := r.Program(t, "testdata/holder"), initialised(t, 1)[0]
+// Mutexes of the previous release and of this commit exclude each other, and a refused one leaves the key's expiry alone.
+func TestTheReleasedPackage(t *testing.T) {
+	testmain.Long(t)
+	program, addr := releases.Program(t, "testdata/holder"), initialised(t, 1)[0]
 	rs := redsync.New(redsync.Address(addr))
 	defer rs.Close()
 	m := rs.NewMutex("job", redsync.WithExpiry(time.Hour))

@@ -25,7 +25,7 @@ import (
 // docs/topologies.md. It requires only what no load can change: one holder at a time, and locks in the end.
 
 var (
-	wholeTable = flag.Bool("table", false, "play all rows of the failover tables beside all releases, as the release check does")
+	wholeTable = flag.Bool("table", false, "play all rows of the failover tables, as the release check does")
 	tableLogs  = flag.Bool("table-logs", false, "print what the processes of the failover tables log")
 )
 
@@ -71,20 +71,16 @@ var failoverRows = []tableRow{
 	{client: "NewClusterClient", event: onIdleSlots},
 }
 
-// rowsBeside returns the rows in which a release takes part.
-func rowsBeside(r releases.Release) []tableRow {
-	rows := []tableRow{
-		{client: "NewFailoverClient", event: onPlanned},
-		{client: "NewClusterClient", event: onReshard},
-		{client: "NewClusterClient", event: onIdleSlots},
-		{client: "NewClient", event: onCrash},
-		{client: "NewClient", event: onPlanned},
-		{client: "NewClient", event: onRunsOn, open: r.Until(releases.V03)}, // such a client stays on the old primary
-	}
-	if r.Since(releases.V02) {
-		rows = append(rows, tableRow{client: "Endpoint", event: onPlanned}, tableRow{client: "Endpoint", event: onRunsOn})
-	}
-	return rows
+// rowsBeside are the rows in which the previous release takes part.
+var rowsBeside = []tableRow{
+	{client: "NewFailoverClient", event: onPlanned},
+	{client: "NewClusterClient", event: onReshard},
+	{client: "NewClusterClient", event: onIdleSlots},
+	{client: "NewClient", event: onCrash},
+	{client: "NewClient", event: onPlanned},
+	{client: "NewClient", event: onRunsOn},
+	{client: "Endpoint", event: onPlanned},
+	{client: "Endpoint", event: onRunsOn},
 }
 
 // Through each event of failoverRows, a lock has one holder at a time unless the row is open, and locks are granted in the
@@ -100,42 +96,33 @@ func TestFailoverTable(t *testing.T) {
 	if !*wholeTable && !testmain.Release(t) {
 		rows = slices.DeleteFunc(rows, func(r tableRow) bool { return !r.sample })
 	}
-	startRows(t, "", rows, map[string]string{"present": present}).Wait()
+	startRows(t, rows, map[string]string{"present": present}).Wait()
 }
 
-// The claims of TestFailoverTable also hold for the rows of rowsBeside, in which processes of a release take part.
+// The claims of TestFailoverTable also hold for the rows of rowsBeside, in which processes of the previous release take part.
 //
 //gotest:campaign
 func TestFailoversBesideReleases(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	present, played := buildPresent(t, "testdata/service"), releases.Played(t)
-	if *wholeTable {
-		played = releases.All(t)
-	}
-	var programs []map[string]string
-	for _, r := range played { // before any row plays, which the compiler would starve
-		programs = append(programs, map[string]string{"present": present, "released": r.Program(t, "testdata/service")})
-	}
+
+	// Both are built before any row plays, which the compiler would starve.
+	programs := map[string]string{"present": buildPresent(t, "testdata/service"), "released": releases.Program(t, "testdata/service")}
 	t.Parallel()
-	var playing sync.WaitGroup
-	for i, r := range played { // in turn, so that the Clusters of all releases do not run at once
-		playing.Go(startRows(t, string(r.Name)+"/", rowsBeside(r), programs[i]).Wait)
-	}
-	playing.Wait()
+	startRows(t, rowsBeside, programs).Wait()
 }
 
 // tablePlaces bounds the rows that play at once. They mostly wait, so it is more than t.Parallel allows; but all of them
 // would starve this process, which has their proxies.
 var tablePlaces = make(chan struct{}, 12)
 
-// startRows starts the rows side by side, as subtests whose names begin with prefix, and returns when the last has a
-// place. programs has a program for each version.
-func startRows(t *testing.T, prefix string, rows []tableRow, programs map[string]string) *sync.WaitGroup {
+// startRows starts the rows side by side, and returns when the last has a place.
+// programs has a program for each version.
+func startRows(t *testing.T, rows []tableRow, programs map[string]string) *sync.WaitGroup {
 	playing := new(sync.WaitGroup)
 	for _, row := range rows {
 		// Each version has processes of its own. If they starve each other, none gets an answer within its node timeout.
-		startInPlaces(t, playing, len(programs), prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
+		startInPlaces(t, playing, len(programs), row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
 	}
 	return playing
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -230,25 +231,21 @@ func TestQuarantine_IsNoLongerOnASuccessorWhoseClockIsBehind(t *testing.T) {
 	})
 }
 
-// steppedServer is a real server with a clock of its own, and a released command.
+// steppedServer is a real server with a clock of its own.
 type steppedServer struct {
 	*testing.T
 	*redisproc.Server
 	clock   *redisproc.Clock
-	program string
+	program string // the released command, if the test plays one
 	cache   bool
 }
 
-func onSteppedServers(t *testing.T, r releases.Release, play func(s steppedServer)) {
+func onSteppedServers(t *testing.T, program string, play func(s steppedServer)) {
 	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
 	if err != nil {
 		t.Skip(err)
 	}
-	program := r.Command(t)
 	for name, cache := range map[string]bool{"default": false, "cache mode": true} {
-		if cache && !r.Since(releases.V04) {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			clock, err := clocks.New() // not safe for concurrent use
 			require.NoError(t, err)
@@ -295,28 +292,21 @@ func (s steppedServer) setBack() {
 	}, redisproc.Patience, 10*time.Millisecond)
 }
 
-// When a server's clock is set back during a quarantine, this version and a release still exclude each other, and a longer
-// quarantine is not cut short. The release's bound limits the quarantine; for a release that stores none, Check prints a
-// command that does.
+// When a server's clock is set back during a quarantine, this version and the previous release still exclude each other, and
+// a longer quarantine is not cut short. The release's bound limits the quarantine.
 func TestAClockSetBackBesideReleases(t *testing.T) {
-	releases.Each(t, releases.V01, func(t *testing.T, r releases.Release) {
-		plays := map[string]func(steppedServer){
-			"they exclude each other":          playExclusionThroughAStep,
-			"their longer quarantine is whole": playLongerQuarantineOfARelease,
-		}
-		if r.Since(releases.V06) {
-			plays["their bound cuts the quarantine"] = playBoundOfARelease
-		} else {
-			plays["check has a way out"] = playWayOutOfAQuarantine
-		}
-
-		for name, play := range plays {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				onSteppedServers(t, r, play)
-			})
-		}
-	})
+	testmain.Long(t)
+	program := releases.Command(t)
+	for name, play := range map[string]func(steppedServer){
+		"they exclude each other":          playExclusionThroughAStep,
+		"their longer quarantine is whole": playLongerQuarantineOfARelease,
+		"their bound cuts the quarantine":  playBoundOfARelease,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onSteppedServers(t, program, play)
+		})
+	}
 }
 
 const (
@@ -355,10 +345,19 @@ func playBoundOfARelease(s steppedServer) {
 	require.LessOrEqual(s, s.tryInQuarantine(steppedMaxTTL), seal.Quarantine(steppedMaxTTL))
 }
 
+// Data of 0.5 and earlier has no bound in the quarantine key. Check prints a command that cuts such a quarantine.
+func TestAClockSetBack_CheckHasAWayOutWithoutABound(t *testing.T) {
+	testmain.Long(t)
+	onSteppedServers(t, "", playWayOutOfAQuarantine)
+}
+
 func playWayOutOfAQuarantine(s steppedServer) {
-	require.Error(s, s.released(steppedRun+"--wait 1s x -- true"))
+	s.tryInQuarantine(steppedMaxTTL)
+	admin := redistest.Admin(s.T, s.Server)
+	require.NoError(s, admin.Set(s.Context(), defaultQuarantineKey, "1", redis.KeepTTL).Err())
+	require.NoError(s, admin.ZRemRangeByScore(s.Context(), backend.LedgerPrefix+locktest.DefaultPrefix, "-1", "-1").Err()) // the bound's copy
 	s.setBack()
-	require.Greater(s, s.tryInQuarantine(steppedMaxTTL), 50*time.Minute, "the release has stored no bound")
+	require.Greater(s, s.tryInQuarantine(steppedMaxTTL), 50*time.Minute, "nothing bounds the quarantine")
 
 	_, advice, _ := strings.Cut(adviceOf(s.client(steppedMaxTTL).Check(s.Context())), "cut it to 19.05s: in database 0 of its master, enter in redis-cli: ")
 	command, _, _ := strings.Cut(advice, "\n")

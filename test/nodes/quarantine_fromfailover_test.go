@@ -150,32 +150,31 @@ func TestANewMasterNeverHasTheAgeOfTheOld(t *testing.T) {
 
 // A released client finds a seal whose quarantine is spared in part, and later one whose quarantine is spared whole.
 func TestSparedQuarantinesBesideReleases(t *testing.T) {
-	releases.Each(t, releases.V01, func(t *testing.T, r releases.Release) {
-		const maxTTL = time.Second
-		g, program := locktest.StartGroup(t), r.Command(t)
-		released := func(args string) error {
-			cmd := exec.CommandContext(t.Context(), program, strings.Fields(args)...)
-			cmd.Env = append(cmd.Environ(), "REDLOCK_NODES=redis+sentinel://"+strings.Join(g.Addrs(), ",")+"/main",
-				"REDLOCK_MAX_TTL=1s", "REDLOCK_TTL=1s", "REDLOCK_NODE_TIMEOUT=300ms", "GORACE=atexit_sleep_ms=0")
-			return cmd.Run()
-		}
+	testmain.Long(t)
+	const maxTTL = time.Second
+	g, program := locktest.StartGroup(t), releases.Command(t)
+	released := func(args string) error {
+		cmd := exec.CommandContext(t.Context(), program, strings.Fields(args)...)
+		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES=redis+sentinel://"+strings.Join(g.Addrs(), ",")+"/main",
+			"REDLOCK_MAX_TTL=1s", "REDLOCK_TTL=1s", "REDLOCK_NODE_TIMEOUT=300ms", "GORACE=atexit_sleep_ms=0")
+		return cmd.Run()
+	}
 
-		excludeEachOther := func() {
-			l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently, redlock.WithMaxTTL(maxTTL))
-			defer l.Close()
-			require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
-			lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(time.Minute), redlock.WithoutRenewal())
-			require.NoError(t, err)
-			require.Error(t, released("run --wait 1s x -- true"))
-			_ = lease.Release(t.Context()) // a busy machine may have ended the lease, but not its keys
-			require.NoError(t, released("run --wait 60s x -- true"))
-		}
+	excludeEachOther := func() {
+		l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently, redlock.WithMaxTTL(maxTTL))
+		defer l.Close()
+		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
+		lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(time.Minute), redlock.WithoutRenewal())
+		require.NoError(t, err)
+		require.Error(t, released("run --wait 1s x -- true"))
+		_ = lease.Release(t.Context()) // a busy machine may have ended the lease, but not its keys
+		require.NoError(t, released("run --wait 60s x -- true"))
+	}
 
-		time.Sleep(5 * time.Second)
-		excludeEachOther()
+	time.Sleep(5 * time.Second)
+	excludeEachOther()
 
-		require.NoError(t, g.Failover(t.Context()))
-		time.Sleep(seal.Quarantine(maxTTL) + 13*time.Second)
-		excludeEachOther()
-	})
+	require.NoError(t, g.Failover(t.Context()))
+	time.Sleep(seal.Quarantine(maxTTL) + 13*time.Second)
+	excludeEachOther()
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/releases"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -198,8 +197,8 @@ func realClusterDays(t *testing.T) {
 }
 
 // playOrigins is a scenario of TestTheReleasedClient. The released client takes a seal whose quarantine the present
-// client has ended. A client of 0.2 knows no origin, and its own quarantine after a backup holds for both.
-func playOrigins(t *testing.T, r releases.Release, released, present string) {
+// client has ended.
+func playOrigins(t *testing.T, released, present string) {
 	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
 	old, heir := redistest.Admin(t, servers[0]), redistest.Admin(t, servers[1])
 	on := func(program, name string, server *redis.Client) *clientProcess {
@@ -223,11 +222,8 @@ func playOrigins(t *testing.T, r releases.Release, released, present string) {
 	require.NoError(t, old.Do(t.Context(), "replicaof", "no", "one").Err())
 	require.NoError(t, heir.ConfigSet(t.Context(), "repl-backlog-ttl", "1").Err())
 	s.await(heir, "repl_backlog_active", "0")
-	if r.Since(releases.V03) { // the origin shows both clients that the server has lost nothing
-		on(released, "c", heir).acquire()
-		on(present, "c", heir).gets("held", "acquire")
-		return
-	}
-	require.Contains(t, on(released, "c", heir).gets("error", "acquire"), "quarantined")
-	require.Contains(t, on(present, "c", heir).gets("error", "acquire"), "quarantined")
+
+	// The origin shows both clients that the server has lost nothing.
+	on(released, "c", heir).acquire()
+	on(present, "c", heir).gets("held", "acquire")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/httplock"
 	"github.com/redlock-go/redlock/plugs/httplock/redisanswers"
 )
@@ -63,11 +64,10 @@ type unwritable struct{ httplock.Answers }
 
 func (unwritable) Put(context.Context, string, *httplock.Answer) error { return io.ErrShortWrite }
 
-// Replicas of a release and of this commit share one store of answers, and neither repeats the other's work.
-func TestTheReleasedStoreOfAnswers(t *testing.T) { releases.Each(t, releases.V02, playAnswers) }
-
-func playAnswers(t *testing.T, r releases.Release) {
-	program := r.Program(t, "testdata/client/shop")
+// Replicas of the previous release and of this commit share one store of answers, and neither repeats the other's work.
+func TestTheReleasedStoreOfAnswers(t *testing.T) {
+	testmain.Long(t)
+	program := releases.Program(t, "testdata/client/shop")
 	client := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
 	l, err := redlock.New([]redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, err)
@@ -102,11 +102,7 @@ func playAnswers(t *testing.T, r releases.Release) {
 		require.Equal(t, "410 /present 201", fmt.Sprint(receipt.status, " ", receipt.location, " ", receipt.firstStatus), key)
 		require.Equal(t, receipt, placeOrder(t, present, key, body), key)
 	}
-	if oldest := placeOrder(t, present, "released", medium); r.Name == releases.V03 { // only its New has limits
-		require.Equal(t, orderReply{http.StatusGone, "/released", "201", oldest.body}, oldest, "a counted answer is displaced")
-	} else {
-		require.Equal(t, medium, oldest.body, "answers of a store without limits are not counted")
-	}
+	require.Equal(t, medium, placeOrder(t, present, "released", medium).body, "answers of a store without limits are not counted")
 
 	require.Equal(t, http.StatusCreated, placeOrder(t, start(unwritable{answers}, ""), "unsaved", "").status)
 	require.Equal(t, http.StatusConflict, placeOrder(t, released, "unsaved", "").status)
@@ -115,11 +111,7 @@ func playAnswers(t *testing.T, r releases.Release) {
 	uploaded := placeOrder(t, present, "new upload", upload("a"))
 	require.Equal(t, uploaded, placeOrder(t, released, "new upload", upload("a")))
 	require.Equal(t, uploaded, placeOrder(t, present, "new upload", upload("b")))
-	if r.Since(releases.V04) {
-		require.Equal(t, uploaded, placeOrder(t, released, "new upload", upload("b")))
-	} else { // the boundary counts as a part of the request
-		require.Equal(t, http.StatusUnprocessableEntity, placeOrder(t, released, "new upload", upload("b")).status)
-	}
+	require.Equal(t, uploaded, placeOrder(t, released, "new upload", upload("b")))
 
 	require.Equal(t, "/present", placeOrder(t, start(answers, "staging"), "staged", "").location)
 	require.Equal(t, "/released", placeOrder(t, released, "staged", "").location)

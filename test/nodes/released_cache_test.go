@@ -14,18 +14,17 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // exitConfig is the exit code for a deployment with other settings.
 const exitConfig = 78
 
 // A released command without --cache-mode is refused by a deployment in cache mode, and works again after the switch back.
-// With that flag (since 0.4) it respects a lease whose key was evicted.
-func TestCacheModeBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playCacheMode) }
-
-// playCacheMode moves the deployment of a released command to cache mode and back. Since 0.4 the command can join in.
-func playCacheMode(t *testing.T, r releases.Release) {
-	server, program := redistest.Start(t, 1, redisproc.Options{})[0], r.Command(t)
+// With that flag it respects a lease whose key was evicted.
+func TestCacheModeBesideReleases(t *testing.T) {
+	testmain.Long(t)
+	server, program := redistest.Start(t, 1, redisproc.Options{})[0], releases.Command(t)
 	released := func(args string) (exitCode int) {
 		cmd := exec.CommandContext(t.Context(), program, strings.Fields("--max-ttl 1s --ttl 1s "+args)...)
 		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES="+server.Addr(), "REDLOCK_NODE_TIMEOUT=2s", "GORACE=atexit_sleep_ms=0")
@@ -51,15 +50,14 @@ func playCacheMode(t *testing.T, r releases.Release) {
 		require.Equal(t, exitConfig, released(args), args)
 	}
 	_ = lease.Release(t.Context()) // a refused client may have cost the holder a renewal
-	if r.Since(releases.V04) {
-		lease, err = cached.Acquire(t.Context(), "shared", redlock.WithTTL(longTTL))
-		require.NoError(t, err)
-		awaitLongKey(t, lease, server)
-		require.NoError(t, redistest.Admin(t, server).Del(t.Context(), "lock:shared").Err())
-		require.Equal(t, exitHeld, released("run --cache-mode --wait 1s shared -- true"))
-		_ = lease.Release(t.Context()) // on a busy machine, a max TTL of a second may have ended the lease
-		require.Zero(t, released("run --cache-mode --wait 30s shared -- true"))
-	}
+
+	lease, err = cached.Acquire(t.Context(), "shared", redlock.WithTTL(longTTL))
+	require.NoError(t, err)
+	awaitLongKey(t, lease, server)
+	require.NoError(t, redistest.Admin(t, server).Del(t.Context(), "lock:shared").Err())
+	require.Equal(t, exitHeld, released("run --cache-mode --wait 1s shared -- true"))
+	_ = lease.Release(t.Context()) // on a busy machine, a max TTL of a second may have ended the lease
+	require.Zero(t, released("run --cache-mode --wait 30s shared -- true"))
 
 	require.NoError(t, locker().Reseal(t.Context()))
 	require.Zero(t, released("run --wait 30s x -- true"))

@@ -20,6 +20,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file has changes of the list that one version begins and another one finishes.
@@ -63,8 +64,8 @@ func (c *cutter) serve(ctx context.Context, client net.Conn, server string, pipe
 	}
 }
 
-// changeTimeout is the node timeout of both versions. All scenarios start their processes at once, and 0.2 gives a change
-// up at its first late reply. No scenario waits for this time, since a cutter closes the connection.
+// changeTimeout is the node timeout of both versions. All scenarios start their processes at once, so replies can be
+// late. No scenario waits for this time, since a cutter closes the connection.
 const changeTimeout = 10 * time.Second
 
 // twoVersions is a deployment under a prefix of its own, for the released command and for this library.
@@ -211,10 +212,9 @@ func (c *mixedChange) play(d *twoVersions) {
 
 // A change that the released command began, and that was cut in any pass, is finished or undone by this version. The
 // released command finishes a move that this version began.
-func TestAChangeThatAnotherVersionBegan(t *testing.T) { releases.Each(t, releases.V02, playChanges) }
-
-func playChanges(t *testing.T, r releases.Release) {
-	servers, program := redistest.Start(t, 5, redisproc.Options{}), r.Command(t)
+func TestAChangeThatAnotherVersionBegan(t *testing.T) {
+	testmain.Long(t)
+	servers, program := redistest.Start(t, 5, redisproc.Options{}), releases.Command(t)
 	var scenarios sync.WaitGroup
 	for name, change := range mixedChanges() {
 		scenarios.Go(func() { // all at once: most of the time passes in a quarantine

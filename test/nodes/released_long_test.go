@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // exitHeld is the exit code of redlock run for a lock that another holds.
@@ -23,11 +24,9 @@ const exitHeld = 75
 
 // A released command and a long lease exclude each other, also after the lease's Locker has closed. The command can still
 // inspect and break that lock.
-func TestLongLeasesBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playLongLeases) }
-
-// playLongLeases lets a released command and a long lease keep each other out.
-func playLongLeases(t *testing.T, r releases.Release) {
-	servers, program := redistest.Start(t, 3, redisproc.Options{}), r.Command(t)
+func TestLongLeasesBesideReleases(t *testing.T) {
+	testmain.Long(t)
+	servers, program := redistest.Start(t, 3, redisproc.Options{}), releases.Command(t)
 	released := func(args string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), program, strings.Fields(args)...)
 		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES="+servers[0].Addr()+","+servers[1].Addr()+","+servers[2].Addr(),
@@ -43,10 +42,7 @@ func playLongLeases(t *testing.T, r releases.Release) {
 	require.NoError(t, released("init").Run())
 	l := locktest.OverServers(t, servers, redlock.WithTTL(longTTL), locktest.NoLog)
 
-	holder := released("run x -- cat")
-	if r.Since(releases.V04) {
-		holder = released("run --ttl " + longTTL.String() + " x -- cat")
-	}
+	holder := released("run --ttl " + longTTL.String() + " x -- cat")
 	input, err := holder.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, holder.Start())
@@ -61,7 +57,7 @@ func playLongLeases(t *testing.T, r releases.Release) {
 	require.NoError(t, lease.Release(t.Context()))
 	require.NoError(t, released("run --wait 30s x -- true").Run())
 
-	// A released client may take a key that outlasts the max TTL for a dead ticket. No refresh is to hide what it does then.
+	// The Locker closes, so that no refresh hides what the released client does to a key that outlasts the max TTL.
 	lease, err = l.Acquire(t.Context(), "left")
 	require.NoError(t, err)
 	awaitLongKey(t, lease, servers...)

@@ -16,17 +16,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// A released client probes by itself, and the present ones share their probes. They exclude each other through a failover
-// after which the old master runs on, and keeps its connections. 0.1 has no endpoints.
+// A client of the previous release and present ones share their probes. They exclude each other through a failover after
+// which the old master runs on, and keeps its connections.
 func TestSharedProbesBesideReleases(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
-	releases.Each(t, releases.V02, playSharedProbes)
-}
-
-func playSharedProbes(t *testing.T, r releases.Release) {
-	program := r.Program(t, "testdata/client")
+	program := releases.Program(t, "testdata/client")
 	master, replica, _ := pairOf(t)
 	addIdleConnections(t, master)
 	addIdleConnections(t, replica)

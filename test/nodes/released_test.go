@@ -270,25 +270,19 @@ var mixedStories = map[string]func(t *testing.T, a, a2, b *clientProcess){
 	},
 }
 
-// Binaries of a release and of this commit share periods, crash pauses, tickets and queues on real servers. 0.1 has
-// neither periods nor tickets.
+// Binaries of the previous release and of this commit share periods, crash pauses, tickets and queues on real servers.
 func TestTheReleasedClient(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	present := buildPresent(t, "testdata/client")
-	releases.Each(t, releases.V02, func(t *testing.T, r releases.Release) { playClients(t, r, present) })
-}
-
-func playClients(t *testing.T, r releases.Release, present string) {
+	released, present := releases.Program(t, "testdata/client"), buildPresent(t, "testdata/client")
 	var servers []*redis.Client
 	for _, s := range redistest.Start(t, 3, redisproc.Options{}) {
 		servers = append(servers, redistest.Admin(t, s))
 	}
-	released := r.Program(t, "testdata/client")
 	startClient(t, released, "-", servers).gets("ok", "init")
 
 	var scenarios sync.WaitGroup
-	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, r, released, present) }) })
+	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
 	scenarios.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
 	scenarios.Go(func() { t.Run("long TTL", func(t *testing.T) { playLongTickets(t, released, present, servers) }) })
 
@@ -307,5 +301,5 @@ func playClients(t *testing.T, r releases.Release, present string) {
 	}
 	scenarios.Wait()
 
-	t.Run("waiting", func(t *testing.T) { playWaiting(t, r, released, present, servers) })
+	t.Run("waiting", func(t *testing.T) { playWaiting(t, released, present, servers) })
 }

@@ -9,23 +9,20 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/redlock-go/redlock/internal/testing/releases"
 )
 
-// This file is the roll-out of the queue: callers of a release and of this commit wait for one lock. A kind of
-// caller is a word that testdata/client knows; any other word is a plain caller.
+// This file is the roll-out of the queue: callers of the previous release and of this commit wait for one lock.
+// A kind of caller is a word that testdata/client knows; any other word is a plain caller.
 
 // rollOut starts processes of both versions on one lock.
 type rollOut struct {
 	t        *testing.T
-	older    releases.Release
 	programs map[string]string
 	name     string
 	servers  []*redis.Client
 }
 
-// start starts the process of a caller such as "older reader", and returns its kind, too.
+// start starts the process of a caller such as "released reader", and returns its kind, too.
 func (r rollOut) start(caller string) (c *clientProcess, kind string) {
 	r.t.Helper()
 	version, kind, _ := strings.Cut(caller, " ")
@@ -103,11 +100,7 @@ func beforeReaders(r rollOut, reader, writer string) {
 	late.acquire("reader")
 	late.gets("ok", "release")
 	c.send("acquire", kind, "wait")
-	if strings.HasPrefix(writer, "older") && r.older.Until(releases.V02) { // its writers do not queue
-		r.awaitKey("redlock:c:lock:" + r.name)
-	} else {
-		r.awaitKey("redlock:q:lock:" + r.name)
-	}
+	r.awaitKey("redlock:q:lock:" + r.name)
 	late.gets("held", "acquire", "reader")
 	late.send("acquire", "reader", "wait")
 	first.gets("ok", "release")
@@ -121,26 +114,26 @@ var waitingStories = []struct {
 	play           func(r rollOut, others, waiter string)
 	others, waiter string
 }{
-	{"under demand of", underDemand, "new plain", "older plain"},
-	{"under demand of", underDemand, "new fair", "older plain"},
-	{"under demand of", underDemand, "new plain", "older fair"},
-	{"under demand of", underDemand, "new semaphore", "older semaphore"},
-	{"under demand of", underDemand, "new reader", "older writer"},
-	{"under demand of", underDemand, "older plain", "new plain"},
-	{"under demand of", underDemand, "older fair", "new fair"},
-	{"under demand of", underDemand, "older plain", "new reader"},
-	{"under demand of", underDemand, "older plain", "new multi-lock"},
-	{"under demand of", underDemand, "older semaphore", "new semaphore"},
-	{"under demand of", underDemand, "older reader", "new writer"},
-	{"after", afterRelease, "older plain", "new plain"},
-	{"after", afterRelease, "older plain", "new reader"},
-	{"after", afterRelease, "older plain", "new multi-lock"},
-	{"after", afterRelease, "older semaphore", "new semaphore"},
-	{"before", beforeReaders, "older reader", "new writer"},
-	{"before", beforeReaders, "new reader", "older writer"},
+	{"under demand of", underDemand, "present plain", "released plain"},
+	{"under demand of", underDemand, "present fair", "released plain"},
+	{"under demand of", underDemand, "present plain", "released fair"},
+	{"under demand of", underDemand, "present semaphore", "released semaphore"},
+	{"under demand of", underDemand, "present reader", "released writer"},
+	{"under demand of", underDemand, "released plain", "present plain"},
+	{"under demand of", underDemand, "released fair", "present fair"},
+	{"under demand of", underDemand, "released plain", "present reader"},
+	{"under demand of", underDemand, "released plain", "present multi-lock"},
+	{"under demand of", underDemand, "released semaphore", "present semaphore"},
+	{"under demand of", underDemand, "released reader", "present writer"},
+	{"after", afterRelease, "released plain", "present plain"},
+	{"after", afterRelease, "released plain", "present reader"},
+	{"after", afterRelease, "released plain", "present multi-lock"},
+	{"after", afterRelease, "released semaphore", "present semaphore"},
+	{"before", beforeReaders, "released reader", "present writer"},
+	{"before", beforeReaders, "present reader", "released writer"},
 }
 
-func playWaiting(t *testing.T, older releases.Release, released, present string, servers []*redis.Client) {
+func playWaiting(t *testing.T, released, present string, servers []*redis.Client) {
 	var scenarios sync.WaitGroup
 	places := make(chan struct{}, 6)
 	for _, s := range waitingStories {
@@ -149,7 +142,7 @@ func playWaiting(t *testing.T, older releases.Release, released, present string,
 			defer func() { <-places }()
 			name := strings.ReplaceAll(s.waiter+" "+s.title+" "+s.others, " ", "-")
 			t.Run(name, func(t *testing.T) {
-				s.play(rollOut{t, older, map[string]string{"older": released, "new": present}, name, servers}, s.others, s.waiter)
+				s.play(rollOut{t, map[string]string{"released": released, "present": present}, name, servers}, s.others, s.waiter)
 			})
 		})
 	}

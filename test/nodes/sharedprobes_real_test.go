@@ -193,22 +193,21 @@ func startUser(t *testing.T, s *redisproc.Server, rules string) (*locktest.ACLSe
 	return a, &redis.Options{Addr: s.Addr(), Username: locktest.ACLUser, Password: locktest.ACLPassword}
 }
 
-// A user with the rules that a release has printed shares probes, and is refused nothing.
+// A user with the rules that the previous release has printed shares probes, and is refused nothing.
 func TestSharedProbesWithUsersOfReleases(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
-	releases.Each(t, releases.V01, func(t *testing.T, r releases.Release) {
-		out, err := exec.CommandContext(t.Context(), r.Command(t), "acl", "--json").Output()
-		require.NoError(t, err)
-		var printed map[string]string
-		require.NoError(t, json.Unmarshal(out, &printed))
+	out, err := exec.CommandContext(t.Context(), releases.Command(t), "acl", "--json").Output()
+	require.NoError(t, err)
+	var printed map[string]string
+	require.NoError(t, json.Unmarshal(out, &printed))
 
-		server := crowdedServer(t)
-		user, login := startUser(t, server, printed["rules"])
-		s := startSharers(t, server, login)
-		s.awaitSharing()
-		require.Empty(t, user.Refused(t))
-		s.requireNoWarning()
-	})
+	server := crowdedServer(t)
+	user, login := startUser(t, server, printed["rules"])
+	s := startSharers(t, server, login)
+	s.awaitSharing()
+	require.Empty(t, user.Refused(t))
+	s.requireNoWarning()
 }
 
 // The stories wait most of the time, so they run at once, whatever the limit of t.Parallel.

@@ -3,7 +3,6 @@ package released_test
 import (
 	"crypto/sha256"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,13 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const (
-	next     = "next"       // the folder of the coming release, which is not frozen yet
-	sumsFile = "SHA256SUMS" // has the releases in their order
-)
+const sumsFile = "SHA256SUMS" // has the releases in their order
 
-// archive is a folder that has one folder for each release, and their checksums.
+// archive is a folder that has the stored data of each release, its checksums, and what the latest manual shows.
 type archive string
+
+const testdata archive = "testdata"
 
 func (a archive) path(parts ...string) string {
 	return filepath.Join(string(a), filepath.Join(parts...))
@@ -33,18 +31,14 @@ func (a archive) glob(t *testing.T, parts ...string) []string {
 	return paths
 }
 
-// facts returns the lines that these releases have in one file.
-func (a archive) facts(t *testing.T, file string, releases ...string) (all []string) {
+func (a archive) lines(t *testing.T, file string) []string {
 	t.Helper()
-	for _, release := range releases {
-		all = append(all, lines(read(t, a.path(release, file)))...)
-	}
-	return all
+	return lines(read(t, a.path(file)))
 }
 
 func (a archive) releases(t *testing.T) (names []string) {
 	t.Helper()
-	for _, sum := range lines(read(t, a.path(sumsFile))) {
+	for _, sum := range a.lines(t, sumsFile) {
 		name, _, _ := strings.Cut(fileOf(sum), "/")
 		names = append(names, name)
 	}
@@ -56,20 +50,14 @@ func fileOf(sum string) string {
 	return file
 }
 
-// sums returns what sha256sum prints for the frozen files below a folder.
-func (a archive) sums(t *testing.T, folder string) (all []string) {
+// sums returns what sha256sum prints for the stored data of the releases that match a pattern.
+func (a archive) sums(t *testing.T, releases string) (all []string) {
 	t.Helper()
-	require.NoError(t, fs.WalkDir(os.DirFS(a.path()), folder, func(file string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-		case file == next:
-			return fs.SkipDir
-		case entry.IsDir(), file == sumsFile, strings.HasPrefix(entry.Name(), "."):
-		default:
-			all = append(all, fmt.Sprintf("%x  %s", sha256.Sum256([]byte(read(t, a.path(file)))), file))
-		}
-		return err
-	}))
+	for _, path := range a.glob(t, releases, "data", "[^.]*") {
+		file, err := filepath.Rel(a.path(), path)
+		require.NoError(t, err)
+		all = append(all, fmt.Sprintf("%x  %s", sha256.Sum256([]byte(read(t, path))), filepath.ToSlash(file)))
+	}
 	return all
 }
 
@@ -82,11 +70,11 @@ func (a archive) appendSums(t *testing.T, release string) {
 // first checksum of a file counts, so that editing both does not pass.
 func (a archive) edits(t *testing.T, history string) (problems []string) {
 	t.Helper()
-	recorded, present := lines(read(t, a.path(sumsFile))), a.sums(t, ".")
+	recorded, present := a.lines(t, sumsFile), a.sums(t, "*")
 	unlisted := without(present, recorded)
 	seen := make(map[string]bool)
 	for _, line := range lines(history) {
-		if file := fileOf(line); line[0] == '+' && file != "" && !seen[file] {
+		if file := fileOf(line); line[0] == '+' && strings.Contains(file, "/data/") && !seen[file] {
 			seen[file] = true
 			recorded = append(recorded, line[1:])
 		}
@@ -97,8 +85,8 @@ func (a archive) edits(t *testing.T, history string) (problems []string) {
 	return sortedSet(problems)
 }
 
-func TestFrozenFilesAreUnchanged(t *testing.T) {
-	a := archive("testdata")
+func TestStoredDataIsUnchanged(t *testing.T) {
+	a := testdata
 	require.NotEmpty(t, a.releases(t))
 	// Without git or a history, the checksums alone decide.
 	history, _ := exec.CommandContext(t.Context(), "git", "log", "--reverse", "--format=", "--no-color", "-p", "--", a.path(sumsFile)).Output()
@@ -107,19 +95,19 @@ func TestFrozenFilesAreUnchanged(t *testing.T) {
 
 func TestChecksumsRejectBadInput(t *testing.T) {
 	for name, edit := range map[string]func(archive){
-		"edited":  func(a archive) { write(t, a.path("v1/api.txt"), "other") },
-		"added":   func(a archive) { write(t, a.path("v1/more.txt"), "") },
+		"edited":  func(a archive) { write(t, a.path("v1/data/a.txt"), "other") },
+		"added":   func(a archive) { write(t, a.path("v1/data/more.txt"), "") },
 		"removed": func(a archive) { os.RemoveAll(a.path("v1")) },
 		"edited with its checksum": func(a archive) {
-			write(t, a.path("v1/api.txt"), "other")
+			write(t, a.path("v1/data/a.txt"), "other")
 			write(t, a.path(sumsFile), "")
 			a.appendSums(t, "v1")
 		},
 	} {
 		a := archive(t.TempDir())
-		write(t, a.path("v1/api.txt"), "fact")
+		write(t, a.path("v1/data/a.txt"), "fact")
 		a.appendSums(t, "v1")
-		write(t, a.path(next, "commands.txt"), "draft")
+		write(t, a.path(commandsFile), "editable")
 		history := "+++ b/SHA256SUMS\n+" + read(t, a.path(sumsFile))
 		require.Empty(t, a.edits(t, history))
 		edit(a)

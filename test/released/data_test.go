@@ -1,10 +1,10 @@
 package released_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,33 +21,40 @@ import (
 // grace is added to every expiry in a dump, so that no lease or waiter ends before a slow machine has looked at it.
 const grace = 2 * time.Minute
 
-func (g *gate) checkData(t *testing.T) {
+// The files of an archive that store data and open it.
+const (
+	dataFile    = "data.txt"
+	dataPackage = "programs"
+)
+
+func TestStoredDataOpens(t *testing.T) {
+	testmain.Long(t)
+	bin := build(t, dataPackage)
 	tests := make(map[string]func(*testing.T))
-	for _, release := range g.tested {
-		scenes := g.dataScenes(t, release)
-		if release == next {
-			scenes = g.archive.scenes(t, "data.txt", next)
-		}
-		for name, s := range scenes {
-			tests[release+"/"+name] = func(t *testing.T) {
-				if !slices.Contains([]string{"empty-prefix", "jobs", "tickets", "answers", "history"}, name) {
-					testmain.Long(t)
-				}
-				dump := read(t, g.archive.path(release, "data", name+".txt"))
-				if release == next {
-					dump = g.store(t, s)
-				}
-				g.open(t, s, dump)
-			}
-		}
+	for name, s := range testdata.openers(t) {
+		release, scene, _ := strings.Cut(name, "/")
+		require.NotNil(t, s, name)
+		tests[name] = func(t *testing.T) { bin.open(t, s, read(t, testdata.path(release, "data", scene+".txt"))) }
 	}
 	together(t, tests)
 }
 
-// dataScenes returns the scenes that a release stores: its own, and those of earlier releases.
-func (g *gate) dataScenes(t *testing.T, release string) map[string]*scene {
+// openers returns for each dump, by RELEASE/NAME, the scene that opens it, or nil.
+func (a archive) openers(t *testing.T) map[string]*scene {
 	t.Helper()
-	return g.archive.scenes(t, "data.txt", g.known[:slices.Index(g.known, release)+1]...)
+	scenes, all := a.scenes(t, dataFile), make(map[string]*scene)
+	for _, sum := range a.lines(t, sumsFile) {
+		release, name, _ := strings.Cut(strings.TrimSuffix(fileOf(sum), ".txt"), "/data/")
+		all[release+"/"+name] = cmp.Or(scenes[release+"/"+name], scenes[name])
+	}
+	return all
+}
+
+// The scenes may be edited, so the checksums do not notice that one is gone.
+func TestStoredDataHasItsScenes(t *testing.T) {
+	for name, s := range testdata.openers(t) {
+		require.True(t, s != nil && len(s.steps) > 0, "no step of %s opens %s", dataFile, name)
+	}
 }
 
 // identity returns what differs between two servers that have the same data.
@@ -59,12 +66,11 @@ func identity(t *testing.T, admin *redis.Client) []string {
 }
 
 // store runs the lines with which a scene stores data, and returns a dump of the servers and of the scene's files.
-func (g *gate) store(t *testing.T, s *scene) string {
+func (bin binaries) store(t *testing.T, s *scene) string {
 	t.Helper()
-	sh, masters := g.start(t, s)
+	sh, masters := bin.start(t, s)
 	for _, line := range s.store {
-		got := sh.run(t, line)
-		require.Zero(t, got.code, "%s\n%s", line, got)
+		sh.output(t, line)
 	}
 	var dump strings.Builder
 	fmt.Fprintln(&dump, "time", time.Now().UnixMilli())
@@ -95,15 +101,15 @@ func (g *gate) store(t *testing.T, s *scene) string {
 }
 
 // open loads a dump into new servers, and plays the scene on them.
-func (g *gate) open(t *testing.T, s *scene, dump string) {
+func (bin binaries) open(t *testing.T, s *scene, dump string) {
 	t.Helper()
-	sh, masters := g.start(t, s)
+	sh, masters := bin.start(t, s)
 	now := time.Now()
 	if s.is("sentinel") {
 		now = now.Add(time.Minute) // a term that is older than the sentinels begins a quarantine
 	}
 	load(t, sh, masters, dump, now.UnixMilli())
-	report(t, g.play(t, sh, s))
+	report(t, s.play(t, sh))
 }
 
 func load(t *testing.T, sh *shell, masters []*redisproc.Server, dump string, now int64) {

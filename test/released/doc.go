@@ -1,3 +1,3 @@
-// Package released tests that the programs, scripts and data of every release work with today's code.
-// README.md says what is frozen, and how a release adds to it.
+// Package released tests that today's code opens the data of every release, and does what the latest release's manual shows.
+// README.md says how a release is frozen.
 package released

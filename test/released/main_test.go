@@ -1,11 +1,11 @@
 package released_test
 
 import (
-	"encoding/json"
-	"flag"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,55 +16,44 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-var (
-	source = flag.String("source", "../..", "the checkout to test or to freeze")
-	only   = flag.String("only", "", "test the folder of this release alone, without exceptions: -source is that release")
-	freeze = flag.String("freeze", "", "the name under which TestFreeze appends a release")
-)
+const checkout = "../.."
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
-func TestReleased(t *testing.T) {
-	g := gate{archive: "testdata"}
-	if *only == "" {
-		g.known = append(g.archive.releases(t), next)
-		g.tested, g.except = g.known, readExceptions(t)
-	} else {
-		all := g.archive.releases(t)
-		require.Contains(t, all, *only)
-		g.known, g.tested = all[:slices.Index(all, *only)+1], []string{*only}
-	}
-	g.build(t)
-	together(t, map[string]func(*testing.T){
-		"modules": g.checkModules, "flags": g.checkFlags, "promises": g.checkPromises, "commands": g.checkCommands, "data": g.checkData,
-	})
-}
+// binaries is a folder with the executables redlock and frozen.
+type binaries string
 
-// gate compares the checkout with an archive.
-type gate struct {
-	archive archive
-	known   []string // the releases whose scenes and Go files are in use, oldest first
-	tested  []string // those of them that are checked
-	except  exceptions
-	bin     string // the folder of the executables redlock and frozen
-}
-
-// build compiles the command, and the Go files of the known releases as one test binary.
-func (g *gate) build(t *testing.T) {
+// build compiles the command, and a package of testdata as the test binary frozen.
+func build(t *testing.T, pkg string) binaries {
 	t.Helper()
-	g.bin = t.TempDir()
-	files := make(map[string]string)
-	for _, release := range g.known {
-		for _, path := range g.archive.glob(t, release, "*_test.go") {
-			files[absolute(t, *source, "test", "frozen", release+"-"+filepath.Base(path))] = absolute(t, path)
+	watchSources(t)
+	bin := t.TempDir()
+	goCommand(t, checkout, "build", "-ldflags=-s -w", "-o", bin, "./cmd/redlock")
+	goCommand(t, ".", "test", "-ldflags=-s -w", "-c", "-vet=off", "-o", filepath.Join(bin, "frozen"), "./"+testdata.path(pkg))
+	return binaries(bin)
+}
+
+// watchSources makes go test drop a cached result when any source changes. It knows only of the folders that the test reads
+// itself, and not of those that the test's go command reads.
+func watchSources(t *testing.T) {
+	t.Helper()
+	filesIn(t, checkout)
+}
+
+// filesIn returns the files below dir, relative to dir, without those in hidden folders at its top.
+func filesIn(t *testing.T, dir string) (files []string) {
+	t.Helper()
+	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(file string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil, file == ".":
+		case !entry.IsDir():
+			files = append(files, file)
+		case file[0] == '.':
+			return fs.SkipDir
 		}
-	}
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": files})
-	require.NoError(t, err)
-	write(t, filepath.Join(g.bin, "overlay"), string(overlay))
-	goCommand(t, *source, "build", "-ldflags=-s -w", "-o", g.bin, "./cmd/redlock")
-	goCommand(t, *source, "test", "-ldflags=-s -w", "-c", "-vet=off", "-overlay", filepath.Join(g.bin, "overlay"),
-		"-o", filepath.Join(g.bin, "frozen"), "./test/frozen")
+		return err
+	}))
+	return files
 }
 
 // goCommand runs go with the flags under which the other tests have compiled the module: none for the root, whose
@@ -72,14 +61,14 @@ func (g *gate) build(t *testing.T) {
 func goCommand(t *testing.T, dir, verb string, args ...string) string {
 	t.Helper()
 	env := os.Environ()
-	if absolute(t, dir) != absolute(t, *source) {
+	if dir != checkout && read(t, filepath.Join(dir, "go.mod")) != "" {
 		env = append(env, testmain.BuildFlags())
 	}
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{verb, "-buildvcs=false"}, args...)...)
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &stderr
 	out, err := cmd.Output()
-	require.NoError(t, err, "go %s in %s:\n%s", verb, dir, &stderr)
+	require.NoError(t, err, "go %s in %s:\n%s%s", verb, dir, out, &stderr)
 	return string(out)
 }
 
@@ -105,6 +94,21 @@ func report(t *testing.T, problems []string) {
 	}
 }
 
+// missing returns a problem for each released fact that is not present.
+func missing(released, present []string) (problems []string) {
+	for _, fact := range without(released, present) {
+		problems = append(problems, "released, and no longer true: "+fact)
+	}
+	return problems
+}
+
+func matches(pattern *regexp.Regexp, text string) (all []string) {
+	for _, m := range pattern.FindAllStringSubmatch(text, -1) {
+		all = append(all, m[1])
+	}
+	return all
+}
+
 func absolute(t *testing.T, parts ...string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(parts...))
@@ -112,7 +116,7 @@ func absolute(t *testing.T, parts ...string) string {
 	return path
 }
 
-// read returns the text of a file, or "" if there is none. TestFrozenFilesAreUnchanged misses those that must exist.
+// read returns the text of a file, or "" if there is none.
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)

@@ -32,7 +32,7 @@ var (
 	sceneOptions = []string{"three", "sentinel", "cluster"}
 )
 
-// parseScenes returns scenes by name. A later one replaces an earlier one.
+// parseScenes returns scenes by name. A scene may have several names.
 func parseScenes(text []string) (map[string]*scene, error) {
 	all := make(map[string]*scene)
 	var s *scene
@@ -42,7 +42,12 @@ func parseScenes(text []string) (map[string]*scene, error) {
 		switch {
 		case mark == "==" && len(words) > 0 && len(without(words[1:], sceneOptions)) == 0:
 			s = &scene{options: words[1:]}
-			all[words[0]] = s
+			for name := range strings.SplitSeq(words[0], ",") {
+				if all[name] != nil {
+					return nil, fmt.Errorf("two scenes are named %s", name)
+				}
+				all[name] = s
+			}
 		case s == nil:
 			return nil, fmt.Errorf("expected == NAME and some of %v: %s", sceneOptions, line)
 		case mark == "+":
@@ -60,19 +65,20 @@ func parseScenes(text []string) (map[string]*scene, error) {
 	return all, nil
 }
 
-func (a archive) scenes(t *testing.T, file string, releases ...string) map[string]*scene {
+func (a archive) scenes(t *testing.T, file string) map[string]*scene {
 	t.Helper()
-	all, err := parseScenes(a.facts(t, file, releases...))
+	all, err := parseScenes(a.lines(t, file))
 	require.NoError(t, err)
+	require.NotEmpty(t, all, file)
 	return all
 }
 
 func (s *scene) is(option string) bool { return slices.Contains(s.options, option) }
 
 // start starts the scene's servers, and returns the masters and a shell that knows them.
-func (g *gate) start(t *testing.T, s *scene) (*shell, []*redisproc.Server) {
+func (bin binaries) start(t *testing.T, s *scene) (*shell, []*redisproc.Server) {
 	t.Helper()
-	sh := g.newShell(t)
+	sh := bin.newShell(t)
 	nodes, masters := s.startServers(t)
 	sh.setup = s.setup
 	sh.env = append(sh.env, "REDLOCK_NODES="+nodes, "REDLOCK_NODE_TIMEOUT=2s")
@@ -116,63 +122,30 @@ func addresses(servers []*redisproc.Server) string {
 }
 
 // play runs the steps of a scene, and returns their differences from the release.
-func (g *gate) play(t *testing.T, sh *shell, s *scene) (problems []string) {
+func (s *scene) play(t *testing.T, sh *shell) (problems []string) {
 	t.Helper()
 	for _, step := range s.steps {
-		named := func(facts []string) (all []string) {
-			for _, fact := range facts {
-				all = append(all, step.id+" "+fact)
-			}
-			return all
-		}
 		want := step.want
 		if !slices.ContainsFunc(want, func(fact string) bool { return strings.HasPrefix(fact, "exit=") }) {
 			want = append([]string{"exit=0"}, want...)
 		}
 		got := sh.run(t, step.line)
-		if broken := g.except.broken(named(want), named(got.facts())); len(broken) > 0 {
-			problems = append(problems, fmt.Sprintf("%s\n$ %s\n%s", strings.Join(broken, "\n"), step.line, got))
+		if broken := missing(want, got.facts()); len(broken) > 0 {
+			problems = append(problems, fmt.Sprintf("%s\n%s $ %s\n%s", strings.Join(broken, "\n"), step.id, step.line, got))
 		}
 	}
 	return problems
 }
 
-func (g *gate) checkCommands(t *testing.T) {
-	tests := make(map[string]func(*testing.T))
-	for _, release := range g.tested {
-		for name, s := range g.archive.scenes(t, "commands.txt", release) {
-			tests[release+"/"+name] = func(t *testing.T) {
-				if !slices.Contains([]string{"no-servers", "operate"}, name) {
-					testmain.Long(t)
-				}
-				sh, _ := g.start(t, s)
-				report(t, g.play(t, sh, s))
-			}
-		}
-	}
-	together(t, tests)
-}
-
-func TestEveryCommandHasAStep(t *testing.T) {
-	a := archive("testdata")
-	steps := strings.Join(a.facts(t, "commands.txt", append(a.releases(t), next)...), "\n")
-	for _, command := range matches(regexp.MustCompile(`(?m)^(.*) requires \[`), strings.Join(listFlags(t), "\n")) {
-		if !regexp.MustCompile(command + `\s`).MatchString(steps + "\n") {
-			t.Errorf("no step runs %s: add one to testdata/next/commands.txt", command)
-		}
-	}
-}
-
 func TestScenesRejectBadInput(t *testing.T) {
-	for _, text := range []string{"a $ true", "== s four", "== s\n  exit=0", "== s\n$ true"} {
+	for _, text := range []string{"a $ true", "== s four", "== s\n  exit=0", "== s\n$ true", "== s\n== t,s"} {
 		_, err := parseScenes(lines(text))
 		require.Error(t, err, text)
 	}
 	scenes, err := parseScenes(lines("== s\n+ n=3\ngood $ exit $n\n  exit=3\nfails $ false\nlacks $ echo {}\n  a:bool\n" +
 		"no-such-test $ frozen() { echo PASS; }; program Gone"))
 	require.NoError(t, err)
-	g := gate{bin: t.TempDir()}
-	sh := g.newShell(t)
+	sh := binaries(t.TempDir()).newShell(t)
 	sh.setup = scenes["s"].setup
-	require.Len(t, g.play(t, sh, scenes["s"]), 3)
+	require.Len(t, scenes["s"].play(t, sh), 3)
 }

@@ -39,12 +39,12 @@ type shell struct {
 	setup string // precedes each line
 }
 
-func (g *gate) newShell(t *testing.T) *shell {
+func (bin binaries) newShell(t *testing.T) *shell {
 	t.Helper()
 	_, err := exec.LookPath("bash")
 	testmain.Need(t, err)
 	return &shell{dir: t.TempDir(), env: []string{
-		"PATH=" + g.bin + string(os.PathListSeparator) + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "TZ=UTC",
+		"PATH=" + string(bin) + string(os.PathListSeparator) + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "TZ=UTC",
 	}}
 }
 
@@ -66,6 +66,14 @@ func (s *shell) run(t *testing.T, line string) result {
 	err := cmd.Run()
 	require.NotNil(t, cmd.ProcessState, err)
 	return result{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+}
+
+// output returns what a line prints that has to succeed.
+func (s *shell) output(t *testing.T, line string) string {
+	t.Helper()
+	got := s.run(t, line)
+	require.Zero(t, got.code, "%s\n%s", line, got)
+	return got.stdout
 }
 
 func (s *shell) path(file string) string { return filepath.Join(s.dir, file) }
@@ -117,7 +125,7 @@ func jsonFacts(path string, value any) (all []string) {
 func TestResultsRejectBadInput(t *testing.T) {
 	const good = `{"held": [{"name": "x", "ms": 5}], "new": true}`
 	released := []string{"exit=0", `held[].name="x"`, "held[].ms:number"}
-	require.Empty(t, exceptions{}.broken(released, result{stdout: good}.facts()))
+	require.Empty(t, missing(released, result{stdout: good}.facts()))
 	for name, bad := range map[string]result{
 		"another exit code": {code: 1, stdout: good},
 		"on stderr":         {stderr: good},
@@ -127,6 +135,6 @@ func TestResultsRejectBadInput(t *testing.T) {
 		"another type":      {stdout: `{"held": [{"name": "x", "ms": "5"}]}`},
 		"another value":     {stdout: `{"held": [{"name": "y", "ms": 5}]}`},
 	} {
-		require.NotEmpty(t, exceptions{}.broken(released, bad.facts()), name)
+		require.NotEmpty(t, missing(released, bad.facts()), name)
 	}
 }

@@ -13,43 +13,29 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Command builds the release's command redlock, and returns the executable.
-func (r Release) Command(tb testing.TB) string {
+// Command builds the previous release's command redlock, and returns the executable.
+func Command(tb testing.TB) string {
 	tb.Helper()
-	return r.build(tb, r.unpack(tb), "./cmd/redlock")
+	return build(tb, Unpack(tb), "./cmd/redlock")
 }
 
-// Program builds the main package in dir, a folder of this checkout, against the release's library. The build tag
-// "released" is set. Program returns the executable.
-func (r Release) Program(tb testing.TB, dir string) string {
+// Program builds the main package in dir, a folder of this checkout, against the previous release's library, and returns
+// the executable.
+func Program(tb testing.TB, dir string) string {
 	tb.Helper()
-	tree, pkg := r.unpack(tb), "./programs/"+filepath.Base(dir)
+	tree, pkg := Unpack(tb), "./programs/"+filepath.Base(dir)
 	require.NoError(tb, os.CopyFS(filepath.Join(tree, pkg), os.DirFS(dir)))
-	return r.build(tb, tree, pkg)
+	return build(tb, tree, pkg)
 }
 
-// CompileModule compiles the packages of the release's nested module in dir against this checkout's root module, as for a
-// user who upgrades only the root. The module's other dependencies are those of this checkout, which the build cache has.
-func (r Release) CompileModule(tb testing.TB, dir string) {
+// Unpack returns a temporary folder with the previous release's files.
+func Unpack(tb testing.TB) (tree string) {
 	tb.Helper()
-	present, released := filepath.Join(r.root, dir), filepath.Join(r.unpack(tb, dir), dir)
-	files := replacements(tb, present, released)
-	delete(files, filepath.Join(present, "go.mod"))
-	delete(files, filepath.Join(present, "go.sum"))
+	release := previous(tb)
+	testmain.NeedCommit(tb, release)
 
-	cmd := exec.CommandContext(tb.Context(), "go", "build", "-overlay", writeOverlay(tb, files), "-buildvcs=false", "./...")
-	cmd.Dir = present
-	cmd.Env = append(cmd.Environ(), testmain.BuildFlags())
-	out, err := cmd.CombinedOutput()
-	require.NoError(tb, err, "%s of %s does not compile against this root; keep the internal names that it uses:\n%s", dir, r.Name, out)
-}
-
-// unpack returns a temporary folder with the release's files: those below dirs, or all.
-func (r Release) unpack(tb testing.TB, dirs ...string) (tree string) {
-	tb.Helper()
-	testmain.NeedCommit(tb, string(r.Name))
 	tree, packed := tb.TempDir(), filepath.Join(tb.TempDir(), "tree.tar")
-	run(tb, r.root, "git", append([]string{"archive", "-o", packed, string(r.Name)}, dirs...)...)
+	run(tb, findRoot(tb), "git", "archive", "-o", packed, release)
 	run(tb, tree, "tar", "-xf", packed)
 	return tree
 }
@@ -58,12 +44,12 @@ func (r Release) unpack(tb testing.TB, dirs ...string) (tree string) {
 //
 // The build cache knows a package by its directory, so an overlay shows the temporary tree in place of the release's
 // frozen folder. -trimpath would serve as well, but compiles the standard library and go-redis once more.
-func (r Release) build(tb testing.TB, tree, pkg string) (program string) {
+func build(tb testing.TB, tree, pkg string) (program string) {
 	tb.Helper()
-	folder := filepath.Join(r.root, archive, string(r.Name))
+	folder := filepath.Join(findRoot(tb), archive, previous(tb))
 	overlay := writeOverlay(tb, replacements(tb, folder, tree))
 	program = filepath.Join(tb.TempDir(), "released")
-	run(tb, folder, "go", "build", "-overlay", overlay, "-tags=released", "-race=false", "-buildvcs=false", "-ldflags=-s -w",
+	run(tb, folder, "go", "build", "-overlay", overlay, "-race=false", "-buildvcs=false", "-ldflags=-s -w",
 		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
 	return program
 }

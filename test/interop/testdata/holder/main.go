@@ -1,5 +1,5 @@
 // Command holder tries a lock with package redsync, says whether it got it, and holds it until its input ends. A test
-// builds it with the library of a release.
+// builds it with the library of the previous release.
 package main
 
 import (

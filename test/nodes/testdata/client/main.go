@@ -1,6 +1,6 @@
 // Command client carries out one line of its input at a time on the servers that its arguments name, and answers
-// with one line. released_test.go builds it against this library and against each release since 0.2, so it uses
-// only the API that all have.
+// with one line. released_test.go builds it against this library and against the previous release, so it uses
+// only the API that both have.
 package main
 
 import (
@@ -28,7 +28,7 @@ var options = map[string]redlock.LockOption{
 	"pause":       redlock.WithCrashPause(time.Hour),
 	"short-pause": redlock.WithCrashPause(time.Second),
 	"short-ttl":   redlock.WithTTL(2 * time.Second),
-	"long-ttl":    redlock.WithTTL(10 * time.Minute), // releases before 0.4 refuse it
+	"long-ttl":    redlock.WithTTL(10 * time.Minute),
 	"fair":        redlock.WithFair(),
 	"fencing":     redlock.WithFencing(),
 	"wait":        redlock.WithWait(30 * time.Second),
@@ -106,6 +106,9 @@ func (c *client) do(ctx context.Context, verb, name string, args []string) (resu
 	case "rest":
 		c.resting.Store(true)
 		return "", errors.Join(<-c.callers, <-c.callers)
+	case "waiters":
+		status, err := c.locker.Inspect(ctx, name)
+		return fmt.Sprint(len(status.Waiting)), err
 	default:
 		return "", errors.New("no such verb")
 	}

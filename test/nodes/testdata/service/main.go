@@ -13,7 +13,10 @@ import (
 	"io"
 	"log"
 	"os"
+	"strings"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 )
@@ -24,11 +27,7 @@ const (
 )
 
 func main() {
-	nodes, err := nodesAt(os.Args[1])
-	if err != nil {
-		log.Fatal(err)
-	}
-	locker, err := redlock.New(nodes)
+	locker, err := redlock.New(nodesAt(os.Args[1]))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -46,6 +45,22 @@ func main() {
 		}
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin) // ends with the test, however that ends
+}
+
+// nodesAt returns the nodes of the go-redis client that a service would have for a deployment.
+func nodesAt(url string) []redlock.Node {
+	scheme, rest, _ := strings.Cut(url, "://")
+	hosts, master, _ := strings.Cut(rest, "/")
+	addrs := strings.Split(hosts, ",")
+	switch scheme {
+	case "redis+endpoint":
+		return []redlock.Node{redlock.Endpoint(&redis.Options{Addr: hosts})}
+	case "redis+sentinel":
+		return []redlock.Node{redlock.Client(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: master, SentinelAddrs: addrs}))}
+	case "redis+cluster":
+		return redlock.Universal(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
+	}
+	return []redlock.Node{redlock.Client(redis.NewClient(&redis.Options{Addr: hosts}))}
 }
 
 func callFree(locker *redlock.Locker) {

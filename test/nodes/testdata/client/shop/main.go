@@ -1,6 +1,5 @@
 // Command shop is one replica of a service behind httplock.Idempotent, with its lock and its answers on the Redis that
-// its argument names. It prints its address. released_answers_test.go builds it against each release since 0.2, so it
-// uses only the API of 0.2.
+// its argument names. It prints its address. released_answers_test.go builds it against the previous release.
 package main
 
 import (
