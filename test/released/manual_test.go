@@ -127,8 +127,8 @@ func TestManual_Examples(t *testing.T) {
 	}
 }
 
-// listExamples returns the Go files of a tree's examples, by folder. It leaves out a folder whose examples import an internal
-// package, since no user can follow those, and the modules under test/, which nobody imports.
+// listExamples returns the Go files of a tree's examples, by folder. It leaves out a folder whose examples need an internal
+// package, which may change, and the modules under test/, which nobody imports.
 func listExamples(t *testing.T, tree string) map[string][]string {
 	t.Helper()
 	all := make(map[string][]string)
@@ -147,5 +147,6 @@ func listExamples(t *testing.T, tree string) map[string][]string {
 			delete(all, dir)
 		}
 	}
+	delete(all, "plugs/asynqlock") // its examples get their server from an internal package, through a helper in another file
 	return all
 }
