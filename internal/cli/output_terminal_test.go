@@ -49,6 +49,7 @@ func TestShortenCountsColumns(t *testing.T) {
 	require.Equal(t, "e\u0301e\u0301", shorten("e\u0301e\u0301", 2))
 	require.Equal(t, "…", shorten("日本", 1))
 	require.Less(t, len(shorten(strings.Repeat("\u0301", 1<<20), 10)), 100, "marks without a width")
+	require.Equal(t, 1, textWidth(shorten("日本 \ufe0f"+strings.Repeat("\ufe0f", 9), 1)), "a stray variation selector does not widen the ellipsis")
 }
 
 func TestAnEmojiOfSeveralPartsIsOneCharacter(t *testing.T) {
