@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"fmt"
 	"go/constant"
 	"go/token"
 	"go/types"
@@ -165,7 +166,6 @@ func TestLimitsAreAcceptedAndNothingBeyond(t *testing.T) {
 func TestLimitsAreTheConstantsOfTheCode(t *testing.T) {
 	for row, at := range map[string]struct{ folder, name string }{
 		"places in the queue of one lock":                  {".", "defaultQueueCapacity"},
-		"waiters that `Inspect` lists":                     {".", "maxQueueListed"},
 		"requests that one Locker queues for one node":     {"internal/core/node", "maxQueue"},
 		"reason of a failed run (`MarkFailed`)":            {".", "maxReason"},
 		"runs in a job's history":                          {"internal/core/marker", "keptRuns"},
@@ -190,6 +190,11 @@ func TestLimitsAreTheConstantsOfTheCode(t *testing.T) {
 		got, _ := amount(t, limitOf(t, row))
 		require.Equal(t, want, got, row)
 	}
+}
+
+func TestLimitsHaveTheWaitersThatTheScriptLists(t *testing.T) {
+	listed, _ := amount(t, limitOf(t, "waiters that `Inspect` lists"))
+	require.Contains(t, page(t, "internal/core/scripts/inspect.lua"), fmt.Sprintf("'ZRANGE', KEYS[3], 0, %d,", listed-1))
 }
 
 func TestLimitsHaveTheVersionsOfGoMod(t *testing.T) {
