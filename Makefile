@@ -4,13 +4,12 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# The root module and every nested one (chaos_test, plugs/…), as .ci/gotest finds them; they
-# replace the library by its folder, so there is no go.work.
+# The root module and every nested one (chaos_test, plugs/…); they replace the library by its folder, so there is no go.work.
 NESTED  := $(patsubst ./%/go.mod,%,$(sort $(shell find . -mindepth 2 -name go.mod -not -path './.*' -not -path '*/testdata/*')))
 MODULES := . $(NESTED)
 
-# For each test program. Real servers answer in real time, so results are never taken from Go's cache.
-TESTFLAGS ?= -test.timeout=30m
+# More for go test, as in TESTFLAGS=-shuffle=on.
+TESTFLAGS ?=
 FUZZTIME  ?= 20s
 SEEDS     ?= 10000
 FIRSTSEED ?= 0
@@ -22,6 +21,9 @@ GOLANGCI         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
 ACTIONLINT_VERSION := v1.7.12
 ACTIONLINT         := $(CURDIR)/bin/actionlint-$(ACTIONLINT_VERSION)
 
+GOTESTSUM_VERSION := v1.13.0
+GOTESTSUM         := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
+
 # Testcontainers: its reaper is an image of its own, which may not be there;
 # the tests clean up after themselves. In a container its guess of the engine's
 # address is the gateway, but ports are published on loopback.
@@ -31,36 +33,53 @@ export TESTCONTAINERS_HOST_OVERRIDE ?= 127.0.0.1
 endif
 
 # The image for containers: the one that "make image" builds, unless you name one.
-test-long race-all campaigns flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
+test-long test-slow campaigns flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
 
-# Half of a first run is the compiler. Big modules that the tests hardly run are not optimized.
+# What users' programs and the supervisor of a job run is tested with the race detector. So is every nested module, so
+# that its dependencies are compiled only once.
+LIBRARY := \.|(election|fence|internal/core|internal/memnode|plugs|promredlock|redlocktest|redsync)(/.*)?|internal/cli/supervise|test/lock
+export RACED := ^($(LIBRARY)|test/(nodes|guards)|($(subst $() ,|,$(NESTED)))(/.*)?)$$
+
+# Half of a first run is the compiler. Builds with the race detector share nothing with a plain go build, so they can do
+# without debug information and without inlining in other people's modules. Big modules that the tests hardly run are not
+# optimized. SQLite is translated C, with memory of its own that the race detector does not watch.
 BULKY := go.etcd.io go.uber.org/zap go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
-BULKYFLAGS := $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N')
+export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcflags=github.com/redlock-go/...=-dwarf=false \
+	$(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') '-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
 
-# Builds with the race detector share nothing with a plain go build, so they also have no debug information, and no
-# inlining in other people's modules. SQLite is translated C, with memory of its own that the race detector does not watch.
-RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcflags=github.com/redlock-go/...=-dwarf=false \
-	$(BULKYFLAGS) '-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
-
-# .ci/gotest builds the tests with these flags, and the tests build their programs with them.
-test-long golangci: export TEST_BUILDFLAGS = $(BULKYFLAGS)
-race race-all race-compute campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
+# These targets build with the race detector throughout. The tests build their own programs with TEST_BUILDFLAGS.
+race test-newest flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
+race test-newest: export GOFLAGS := $(shell go env GOFLAGS) $(RACEFLAGS)
 
 # The compiler and the simulations are faster if the collector runs less often.
 export GOGC ?= 400
 bench bench-network bench-sale bench-crash bench-fleet demo release: GOGC = 100
 
-# Runs the part of the tests that has this name in .ci/gotest/parts.go. A test that runs make must not inherit this one's arguments.
-part = env -u MAKEFLAGS -u ONLY go run ./.ci/gotest -part $(1) -only '$(value ONLY)' -- $(TESTFLAGS)
+# Real servers answer in real time, so results are never taken from Go's cache. Most tests wait, so two run on each core.
+CORES  := $(shell getconf _NPROCESSORS_ONLN)
+GOTEST  = -count=1 -vet=off -timeout=1h -parallel=$$((2 * $(CORES))) $(TESTFLAGS)
+RESULTS := $(CURDIR)/bin/results
+
+# $(call report,COMMAND) shows the events of go test -json that the command prints, and keeps them in RESULTS. It also
+# fails for a warning of the product that no test has caught, which nobody would read.
+define report
+@mkdir -p $(RESULTS)
+@env -u MAKEFLAGS $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(RESULTS)/$@.json --raw-command -- $(1)
+@! grep -E '"Output":"[^ =-].*WARN' $(RESULTS)/$@.json | grep -v '"Output":"log: ' || { echo "a test printed a warning: give its Locker a logger" >&2; exit 1; }
+endef
+
+# $(call part,PART,AT_ONCE) runs a part of .ci/parts. Two folders at once let one work while the other waits for its
+# servers. With three, two cores are no faster, and tests miss their deadlines.
+part = $(call report,env ONLY='$(value ONLY)' .ci/part run $(1) $(2) $(GOTEST))
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
-	go test -count=1 -vet=off -timeout 0 -run 'TestSearch' -v ./internal/testing/search -search $(2) >"$$log" 2>&1 & \
+	TEST_SIZE=long go test -count=1 -vet=off -timeout 0 -run 'TestSearch(Pipeline)?$$' -v ./internal/testing/search -search $(2) >"$$log" 2>&1 & \
 	go run ./test/model $(1) || status=$$?; \
 	wait $$! && grep ' states ' "$$log" || { status=1; cat "$$log"; }; exit $$status
 
@@ -84,44 +103,62 @@ demo: ## the limited sale on five in-memory nodes, without and with the lock
 	go run ./cmd/redlock demo
 
 .PHONY: test
-test: redis ## the quick tests of the root module, with real servers
-	@$(call part,quick)
-
-.PHONY: test-compute
-test-compute: ## the long tests that only compute: mutants, storms, simulations (here and below, ONLY selects folders)
-	@$(call part,compute)
-
-.PHONY: test-long
-test-long: redis databases image-if-engine ## the long tests of every module, on real servers: failovers, containers, releases
-	@$(call part,long)
+test: redis $(GOTESTSUM) ## the quick tests of the root module, with real servers (PACKAGES selects)
+	@echo "compiling; with an empty build cache the first result takes a minute or more"
+	$(call report,env TEST_SIZE=quick go test -json -p $$(($(CORES) + 1)) $(GOTEST) $(PACKAGES))
+	@echo "left out: the long tests and the nested modules; CONTRIBUTING.md says which targets run them"
 
 .PHONY: race
-race: cc redis ## the quick tests of the library with the race detector
-	@$(call part,race)
+race: PACKAGES = $$(go list -find ./... | sed 's|^github.com/redlock-go/redlock|.|' | grep -Ex '(\./)?($(LIBRARY))')
+race: cc redis $(GOTESTSUM) ## the quick tests of the library with the race detector (PACKAGES=./... takes all)
+	@go list -export -test -deps $(PACKAGES) >/dev/null # first, since the compiler would starve a test with a deadline
+	$(call report,env TEST_SIZE=quick go test -json $(GOTEST) $(PACKAGES))
 
-.PHONY: test-tools
-test-tools: ## the tests of the programs in .ci
-	go test -count=1 -vet=off ./.ci/gotest ./.ci/release
+.PHONY: test-compute
+test-compute: RACED = ^$$
+test-compute: $(GOTESTSUM) ## the long tests that only compute: mutants, storms, simulations (here and below, ONLY selects folders)
+	$(call part,compute,2)
 
-.PHONY: release-check
-release-check: ## all that is too long for the gate, part by part (PARTS='campaigns servers' selects; SOAK=1 runs them larger)
-	@.ci/release-check $(PARTS)
+.PHONY: test-long
+test-long: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of every module, on real servers: failovers, containers, roll-outs
+	$(call part,long,2)
 
-.PHONY: race-all
-race-all: cc redis databases image-if-engine ## make test and test-long with the race detector, and beside every release
-	@$(call part,race-all)
+# test/interop requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults.
+newest = go -C test/interop test -json -tags newest $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
 
-.PHONY: race-compute
-race-compute: cc ## the quick part of make test-compute with the race detector, which slows a simulation down tenfold
-	@TEST_SIZE=quick $(call part,compute)
+.PHONY: test-newest
+test-newest: export TEST_SIZE = long
+test-newest: cc redis $(GOTESTSUM) ## the root module's tests that depend on go-redis or client_golang, with their newest versions
+	$(call report,bash -c "status=0; \
+		$(call newest,/ /fence/fenceredis /internal/core/config /internal/core/redisconn /plugs/httplock/redisanswers /promredlock) || status=1; \
+		$(call newest,/redsync) -run 'Pool|Client|Cluster' || status=1; \
+		$(call newest,/test/nodes) -run 'Universal|FailoverClient|ClusterClient|NewClient|SharedClient|ClientOptions|ClientReads|NewConnections|TLSWith|LifeCycle' || status=1; \
+		exit \$$status")
+
+.PHONY: test-slow
+test-slow: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of redlock chaos and the deployment files, and the slowest cases of the rest
+	$(call part,slow,2)
 
 .PHONY: campaigns
-campaigns: cc redis image-if-engine ## minutes of faults on real servers, one package at a time
-	@$(call part,campaigns)
+campaigns: cc redis image-if-engine $(GOTESTSUM) ## minutes of faults on real servers, one folder at a time
+	$(call part,campaigns,1)
 
 .PHONY: chaos
-chaos: image ## race-all and campaigns for chaos_test alone: the tests that break real servers, also in containers
-	@$(MAKE) --no-print-directory -j1 -k race-all campaigns ONLY=chaos_test
+chaos: cc redis image $(GOTESTSUM) ## all of chaos_test: the tests that break real servers, also in containers
+	$(call report,env ONLY=chaos_test .ci/part run '.*' 1 $(GOTEST))
+
+.PHONY: release-check
+release-check: ## what is too long for the gate, part by part (PARTS='campaigns servers' selects; NIGHTLY=1 adds the nightly parts)
+	@.ci/release-check $(PARTS)
+
+.PHONY: soak
+soak: export TEST_SIZE = long
+soak: redis ## the simulations on more seeds, and the tests that have a larger size
+	go test $(GOTEST) ./internal/testing/simjobs -sim.seeds 5
+	go test $(GOTEST) ./internal/cli/crontab -run OtherZone -year
+	go test $(GOTEST) ./test/guards -run 'SimulationLists|ASplitVoteHasAWinner' -lists.seeds 150 -meetings 100
+	go test $(GOTEST) ./test/lock -run 'Answers_|Workload_|FlatInACrowd' -answers.stride 23 -workload.seeds 300 -crowd 1000
+	go test $(GOTEST) ./test/nodes -run 'Operators$$|ALongLeaseHasOneHolderThroughARollingRestart' -operators.seeds 250 -restart.defaults
 
 .PHONY: servers
 servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
@@ -153,7 +190,7 @@ bench-fleet: redis ## hundreds of Lockers on TLS servers through a stall and a f
 
 .PHONY: cover
 cover: redis ## how much of the root module the quick tests cover (PACKAGES selects the tests)
-	go test -count=1 -vet=off -coverprofile=coverage.out -coverpkg=./... $(TESTFLAGS) $(PACKAGES)
+	go test -count=1 -vet=off -coverprofile=coverage.out -coverpkg=./... -timeout=1h $(TESTFLAGS) $(PACKAGES)
 	@go tool cover -func=coverage.out | tail -1
 
 .PHONY: fuzz
@@ -171,14 +208,15 @@ fmt: ## fail if gofmt would change a file
 
 # The nested modules share one run in a temporary workspace, because a run for each would analyse all dependencies again.
 # A workspace has the newest version that any of its modules requires, so the root has a run of its own with the oldest.
-# With TEST_BUILDFLAGS both read what make test-long compiles.
+# Each run reads what the tests of its modules compile.
 .PHONY: golangci
-golangci: $(GOLANGCI)
-	@export GOFLAGS="$$(go env GOFLAGS) $$TEST_BUILDFLAGS"; status=0; \
-	$(GOLANGCI) run ./... ./.ci/*/ || status=1; \
+golangci: cc $(GOLANGCI)
+	@status=0; \
+	$(GOLANGCI) run ./... ./.ci/pictures || status=1; \
+	(cd .ci/release && $(GOLANGCI) run) || status=1; \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
 	go work init $(abspath $(MODULES)); \
-	$(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
+	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
 	exit $$status
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
@@ -187,18 +225,20 @@ actionlint: $(ACTIONLINT)
 	$(ACTIONLINT) -shellcheck= -pyflakes= $(wildcard .github/workflows/*)
 
 .PHONY: tools
-tools: $(GOLANGCI) $(ACTIONLINT) ## install golangci-lint and actionlint into ./bin (about a minute)
+tools: $(GOTESTSUM) $(GOLANGCI) $(ACTIONLINT) ## install gotestsum, golangci-lint and actionlint into ./bin
 
-# Building the linters takes longer than running them. The standard library stays as a plain go build has it.
-TOOLFLAGS := '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w
+# Building the tools takes longer than running them. The standard library stays as a plain go build has it, whatever
+# flags the target that needs a tool has.
+install = GOFLAGS= GOBIN=$(CURDIR)/bin go install '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w $(1)@$(2) && mv bin/$(notdir $(1)) $@
+
+$(GOTESTSUM):
+	$(call install,gotest.tools/gotestsum,$(GOTESTSUM_VERSION))
 
 $(GOLANGCI):
-	GOBIN=$(CURDIR)/bin go install $(TOOLFLAGS) github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
-	mv bin/golangci-lint $@
+	$(call install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint,$(GOLANGCI_VERSION))
 
 $(ACTIONLINT):
-	GOBIN=$(CURDIR)/bin go install $(TOOLFLAGS) github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
-	mv bin/actionlint $@
+	$(call install,github.com/rhysd/actionlint/cmd/actionlint,$(ACTIONLINT_VERSION))
 
 .PHONY: up
 up: ## start a deployment in containers: PROFILE=masters (default), sentinels or cluster
@@ -275,11 +315,11 @@ model-long: cc spin ## the same in larger scopes: fifteen minutes, and gigabytes
 
 .PHONY: interleavings
 interleavings: ## whole Lockers that may stop at each lock, channel operation and clock reading (SEEDS, FIRSTSEED, PLAYFLAGS)
-	go test -count=1 -run 'TestInterleavings$$' -timeout 0 -v ./test/interleave -play.seeds $(SEEDS) -play.first $(FIRSTSEED) -play.flags '$(PLAYFLAGS)'
+	TEST_SIZE=long go test -count=1 -run 'TestInterleavings$$' -timeout 0 -v ./test/interleave -play.seeds $(SEEDS) -play.first $(FIRSTSEED) -play.flags '$(PLAYFLAGS)'
 
 .PHONY: mutants
 mutants: ## every guard taken away in turn; fails for one that nobody misses
-	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all | grep -v '^ *--- PASS\|^=== \|WARN'
+	TEST_SIZE=long go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all | grep -v '^ *--- PASS\|^=== \|WARN'
 
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)

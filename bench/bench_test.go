@@ -47,7 +47,7 @@ func tiny() plan {
 // TestScenarios runs each scenario with tiny counts and checks what must hold
 // however slow the machine is.
 func TestScenarios(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	for _, s := range scenarios() {

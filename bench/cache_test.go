@@ -9,7 +9,7 @@ import (
 
 // The servers use volatile-ttl, which evicts the locks before any other key.
 func TestCacheMode_GrantsWithoutOverlapUnderEviction(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	c := cacheCell{client: nameCacheMode, policy: "volatile-ttl", nodes: 1}
 	if err := c.measure(t.Context(), 2*time.Second); err != nil {

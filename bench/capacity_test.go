@@ -11,7 +11,7 @@ import (
 // TestCapacity runs the measurement with tiny counts: it counts something, and
 // prints it.
 func TestCapacity(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	c := capacity{nodes: 3, load: 2 * time.Second, leases: 200, ttl: 3 * time.Second, waiting: 2, permits: 2, window: 10 * time.Millisecond}
 	got, err := c.measure(t.Context())

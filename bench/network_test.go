@@ -15,7 +15,7 @@ import (
 // TestNetwork runs the network section with tiny counts over short links: every
 // row gets a figure of this library, however slow the machine is.
 func TestNetwork(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	p := tiny()

@@ -40,8 +40,6 @@ var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackWithin
 const attackLength = 180 * time.Second
 
 // TestAttackWithinAssumptions injects every kind of random fault that the lock must survive on plain servers.
-//
-//gotest:campaign
 func TestAttackWithinAssumptions(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
@@ -73,8 +71,6 @@ func TestAttackWithinAssumptions(t *testing.T) {
 // TestAttackReplicas runs a minute of random faults on five Sentinel groups, and then on a Cluster of five masters.
 // Masters fail over on command, or because they are killed, hang or are partitioned together with half of the clients.
 // Lagging replicas are promoted, and slots move.
-//
-//gotest:campaign
 func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)

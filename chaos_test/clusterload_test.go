@@ -13,8 +13,6 @@ import (
 // Four processes take locks with three votes on a Cluster of three masters and their replicas. Moving slots or a single
 // failover costs one vote, so locks are granted again within 5 s. If a second master fails during the quarantine of the
 // first, no lock is granted until that quarantine ends. There are never two holders.
-//
-//gotest:campaign
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)

@@ -144,8 +144,6 @@ func initURLs(t *testing.T, urls ...string) {
 // Four processes take locks on three Sentinel groups, each of which has one vote. A single failover costs only that
 // vote, so locks are granted again within 5 s. If a second group fails over during the quarantine of the first, no lock
 // is granted until that quarantine ends. There are never two holders.
-//
-//gotest:campaign
 func TestThreeGroupsUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)

@@ -73,10 +73,6 @@ func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 	command := withoutQuarantine(t)
 	for as, scenario := range map[string]string{"masters": "restart", "sentinel": "failover", "cluster": "failover"} {
 		t.Run(as, func(t *testing.T) {
-			if as != "masters" {
-				testmain.ReleaseOnly(t)
-			}
-
 			code, rows, text := verdicts(t, command, "--as", as)
 			require.Equal(t, 1, code, text)
 			require.Equal(t, chaos.Violated, rows[scenario], text)
@@ -86,8 +82,6 @@ func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 }
 
 // TestScenarios plays the scenarios against the built-in client, and against programs with known bugs.
-//
-//gotest:campaign
 func TestScenarios(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -132,8 +132,6 @@ func TestALockWithAShorterTTLPassesARestartWithPersistence(t *testing.T) {
 }
 
 // TestClassicBugsAreFound checks the table of bugs in docs/design/chaos.md.
-//
-//gotest:campaign
 func TestClassicBugsAreFound(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -196,8 +194,6 @@ func TestErrorPaths_AreTried(t *testing.T) {
 }
 
 // TestErrorPaths_BugsAreFound checks the rows of docs/design/chaos.md in which a request fails, and their controls.
-//
-//gotest:campaign
 func TestErrorPaths_BugsAreFound(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -220,8 +216,6 @@ func TestErrorPaths_BugsAreFound(t *testing.T) {
 }
 
 // TestProgress_BugsAreToldFromHabits checks the rule of progress against locks that block by mistake, and on purpose.
-//
-//gotest:campaign
 func TestProgress_BugsAreToldFromHabits(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -254,8 +248,6 @@ func TestProgress_EachChangeNamesItsBug(t *testing.T) {
 }
 
 // TestProgress_ALockMustGoOn checks the rows of docs/design/chaos.md in which a lock stops working, and their controls.
-//
-//gotest:campaign
 func TestProgress_ALockMustGoOn(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -279,8 +271,6 @@ func TestProgress_ALockMustGoOn(t *testing.T) {
 }
 
 // TestADefaultRunReportsEachBugOnce checks that a bug which fails many scenarios is blamed on only one of them.
-//
-//gotest:campaign
 func TestADefaultRunReportsEachBugOnce(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -52,7 +52,6 @@ type plannedGroup struct {
 // startPlannedGroup starts a sealed group, whose servers are a round trip away from everybody.
 func startPlannedGroup(t *testing.T, roundTrip time.Duration) *plannedGroup {
 	t.Helper()
-	testmain.Long(t)
 	h := newHost(t)
 	front := func(server string) (string, error) {
 		if roundTrip == 0 {
@@ -229,6 +228,7 @@ func (load *lockLoad) awaitGrant(t *testing.T) time.Duration {
 }
 
 func TestPlannedFailoverKeepsLeasesAndWrites(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -266,6 +266,7 @@ func TestPlannedFailoverKeepsLeasesAndWrites(t *testing.T) {
 }
 
 func TestPlannedFailoverChangesNothingUnlessItCanFinish(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	master := []*redisproc.Server{g.Master}
@@ -304,6 +305,7 @@ func TestPlannedFailoverChangesNothingUnlessItCanFinish(t *testing.T) {
 }
 
 func TestPlannedFailoverGoesOnIfTheAnswerToItsOrderIsLost(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -314,9 +316,8 @@ func TestPlannedFailoverGoesOnIfTheAnswerToItsOrderIsLost(t *testing.T) {
 }
 
 // The pause ends by itself, and the failover goes on as a plain one.
-//
-//gotest:campaign
 func TestPlannedFailoverThatIsKilled(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	load, old := g.startLoad(), g.Master
@@ -328,9 +329,8 @@ func TestPlannedFailoverThatIsKilled(t *testing.T) {
 }
 
 // The sentinel dies after the promotion. The others still name the old master, which is a replica now, until they fail over.
-//
-//gotest:campaign
 func TestPlannedFailoverThatIsAbandoned(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	load := g.startLoad()
@@ -341,9 +341,8 @@ func TestPlannedFailoverThatIsAbandoned(t *testing.T) {
 }
 
 // The procedure of docs/operations.md. With -v the test prints the figures of docs/design/failovers.md.
-//
-//gotest:campaign
 func TestRollingRestartOfAGroup(t *testing.T) {
+	testmain.Long(t)
 	for _, roundTrip := range []time.Duration{0, 5 * time.Millisecond} {
 		t.Run(roundTrip.String(), func(t *testing.T) {
 			t.Parallel()

@@ -71,6 +71,7 @@ func (g *plannedGroup) awaitShown(text string, times int, command ...any) {
 }
 
 func TestPlannedFailoverRefusesAServerThatIsListedTwice(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.tell(g.Sentinels[:1], "sentinel debug info-period 200")
@@ -88,7 +89,7 @@ func TestPlannedFailoverRefusesAServerThatIsListedTwice(t *testing.T) {
 }
 
 func TestPlannedFailoverRefusesASentinelInTiltMode(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.tell(g.Sentinels[:1], "sentinel debug tilt-period 60000 tilt-trigger 1")
@@ -98,7 +99,7 @@ func TestPlannedFailoverRefusesASentinelInTiltMode(t *testing.T) {
 }
 
 func TestPlannedFailoverBesideOneThatHasOnlyPaused(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -109,7 +110,7 @@ func TestPlannedFailoverBesideOneThatHasOnlyPaused(t *testing.T) {
 }
 
 func TestPlannedFailoverNeedsNoRightToRunScripts(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -120,7 +121,7 @@ func TestPlannedFailoverNeedsNoRightToRunScripts(t *testing.T) {
 }
 
 func TestPlannedFailoverBesideOneAtTheSameSentinel(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -131,6 +132,7 @@ func TestPlannedFailoverBesideOneAtTheSameSentinel(t *testing.T) {
 }
 
 func TestPlannedFailoverBesideOneAtAnotherSentinel(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -145,7 +147,7 @@ func TestPlannedFailoverBesideOneAtAnotherSentinel(t *testing.T) {
 }
 
 func TestPlannedFailoverBesideOneThatHasFinished(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -157,7 +159,7 @@ func TestPlannedFailoverBesideOneThatHasFinished(t *testing.T) {
 }
 
 func TestPlannedFailoverBesideAPlainOneThatHasFinished(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -182,7 +184,7 @@ PATH=${PATH#*:}
 }
 
 func TestPlannedFailoverUnpausesIfItsOwnFailoverFails(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -194,7 +196,7 @@ func TestPlannedFailoverUnpausesIfItsOwnFailoverFails(t *testing.T) {
 
 // A ping between the promotion and the demotion would cost every other server a full sync.
 func TestPlannedFailoverStopsPingsOnlyWhileItRuns(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	const setting = "repl-ping-replica-period"
 	for name, c := range map[string]struct {
@@ -224,7 +226,7 @@ func TestPlannedFailoverStopsPingsOnlyWhileItRuns(t *testing.T) {
 }
 
 func TestPlannedFailoverWaitsForTheSentinelToFinish(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()
@@ -243,7 +245,7 @@ func TestPlannedFailoverWaitsForTheSentinelToFinish(t *testing.T) {
 const lostWrite = toSameServer + "config set min-replicas-to-write 0; " + toSameServer + "client unpause; " + toSameServer + "incr orders"
 
 func TestPlannedFailoverJudgesWritesByTheOffsets(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	// These stand in for the old master's INFO after its demotion, since no command times a ping or a sync.
 	unsynced := func(bytesAhead int) string {

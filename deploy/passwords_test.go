@@ -156,12 +156,13 @@ func TestHookWithPasswordsAsOptions(t *testing.T) {
 
 // The manual's command sets an empty variable if the chart has no password.
 func TestHookIgnoresAnEmptyPassword(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	startTLSGroup(t, "", "").requireFailover(inherited("")...)
 }
 
 func TestPlannedFailoverIgnoresANeedlessPassword(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
 	g.allowLongPause()

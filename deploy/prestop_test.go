@@ -144,7 +144,7 @@ func TestHookKeepsLeasesAndWritesWithoutItsOwnSentinel(t *testing.T) {
 }
 
 func TestHookWaitsForALaggingReplica(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		proxy, err := faultproxy.New(c.Pods[0].Server.Options().Addr)
@@ -167,7 +167,7 @@ func TestHookWaitsForALaggingReplica(t *testing.T) {
 }
 
 func TestHookGoesOnToTheNextSentinel(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		old := c.Pods[0]
@@ -182,7 +182,7 @@ func TestHookGoesOnToTheNextSentinel(t *testing.T) {
 }
 
 func TestHookTriesAgainWhileAReplicaSyncs(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		require.NoError(t, c.Pods[0].Server.ConfigSet(t.Context(), "repl-diskless-sync-delay", "5").Err()) // Redis' default
@@ -196,7 +196,7 @@ func TestHookTriesAgainWhileAReplicaSyncs(t *testing.T) {
 }
 
 func TestHookSaysThatItRefuses(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		require.Contains(t, c.runHook(notOrdered, nil), "usage")
@@ -211,7 +211,7 @@ func TestHookSaysThatItRefuses(t *testing.T) {
 }
 
 func TestHookLeavesThePodThatHasTakenItsNameAlone(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		old := c.Pods[0]
@@ -223,7 +223,7 @@ func TestHookLeavesThePodThatHasTakenItsNameAlone(t *testing.T) {
 }
 
 func TestHookSucceedsIfSomebodyElseDemotesItsServer(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		c.runHook(0, in(c.Pods[0]), before(t, " role", toSameServer+"replicaof "+c.Pods[1].Name+" "+pods.ServerPort))
@@ -231,7 +231,7 @@ func TestHookSucceedsIfSomebodyElseDemotesItsServer(t *testing.T) {
 }
 
 func TestHookFailsIfWritesAreLost(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		require.Contains(t, c.runHook(unfinished, in(c.Pods[0]), before(t, " replicaof ", lostWrite)), "writes may be lost")
@@ -239,7 +239,7 @@ func TestHookFailsIfWritesAreLost(t *testing.T) {
 }
 
 func TestHookEndsInTimeIfTheSentinelsHangAfterItsOrder(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	withChart(t, func(c *chart) {
 		hang := fmt.Sprint("kill -STOP ", c.Pods[1].Sentinel.PID(), c.Pods[2].Sentinel.PID())
@@ -250,7 +250,7 @@ func TestHookEndsInTimeIfTheSentinelsHangAfterItsOrder(t *testing.T) {
 // The hook turns the master into a replica over TLS, with different passwords for server and sentinel, each read from a
 // file.
 func TestHookWithPasswordsAndTLS(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	testmain.NeedRedis(t)
 	c, dir := newContainer(t, "redis-cli"), t.TempDir()
@@ -279,8 +279,6 @@ func TestHookWithPasswordsAndTLS(t *testing.T) {
 }
 
 // A StatefulSet replaces its pods from the last to the first. With -v the test prints the figures of docs/design/planned-failovers.md.
-//
-//gotest:campaign
 func TestRollingUpdateOfPods(t *testing.T) {
 	testmain.Long(t)
 	withChart(t, func(c *chart) {
@@ -300,8 +298,6 @@ func TestRollingUpdateOfPods(t *testing.T) {
 }
 
 // The hook of a usual chart stops the master as soon as it has a successor. With -v the test prints what that costs.
-//
-//gotest:campaign
 func TestUsualHookCostsALongQuarantine(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

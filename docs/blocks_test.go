@@ -40,28 +40,43 @@ func blockUnder(t *testing.T, name, heading string) string {
 	return all[i].lines
 }
 
-// toolBlocks need a tool beside the command: Go, Python, make, systemctl or Docker.
-var toolBlocks = []struct {
+// toolBlock needs a tool beside the command: Go, Python, make, systemctl or Docker.
+type toolBlock struct {
 	page, heading string
 	run           func(t *testing.T, lines string)
-}{
+}
+
+var toolBlocks = []toolBlock{
 	{"deploying", "Trying it with Compose", runCompose},
 	{"deploying", "Setting up a Sentinel group", runSentinel},
-	{"command-line", "Installing", inReleaseCheck(runRelease)},
-	{"command-line", "Containers and Kubernetes", inReleaseCheck(runContainer)},
 	{"integrations", "Integrations and other languages", importing("plugs/gocronlock", "github.com/redlock-go/redlock/plugs/gocronlock")},
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},
-	{"performance", "Capacity", inReleaseCheck(runCapacity)},
-	{"chaos-testing", "The limits of a plain lock", inReleaseCheck(runChaosLimits)},
-	{"chaos-testing", "Shell", inReleaseCheck(runShellUnderChaos)},
 	{"chaos-testing", "Judging your own log", runJudge},
 }
 
-// One after the other: most of them compile the same packages, and the rest has deadlines.
+// slowToolBlocks compile for long, or play scenarios of redlock chaos.
+var slowToolBlocks = []toolBlock{
+	{"command-line", "Installing", runRelease},
+	{"command-line", "Containers and Kubernetes", runContainer},
+	{"performance", "Capacity", runCapacity},
+	{"chaos-testing", "The limits of a plain lock", runChaosLimits},
+	{"chaos-testing", "Shell", runShellUnderChaos},
+}
+
 func TestToolBlocks(t *testing.T) {
 	testmain.Long(t)
-	for _, c := range toolBlocks {
+	runToolBlocks(t, toolBlocks)
+}
+
+func TestSlowToolBlocks(t *testing.T) {
+	testmain.Long(t)
+	runToolBlocks(t, slowToolBlocks)
+}
+
+// runToolBlocks runs one after the other: most of them compile the same packages, and the rest has deadlines.
+func runToolBlocks(t *testing.T, blocks []toolBlock) {
+	for _, c := range blocks {
 		t.Run(c.page+" "+c.heading, func(t *testing.T) {
 			c.run(t, "set -e\n"+blockUnder(t, c.page, c.heading))
 		})
@@ -85,7 +100,7 @@ func TestStyleShellBlocksAreRun(t *testing.T) {
 	for _, c := range recipes {
 		run[c.page] = append(run[c.page], c.heading)
 	}
-	for _, c := range toolBlocks {
+	for _, c := range slices.Concat(toolBlocks, slowToolBlocks) {
 		run[c.page] = append(run[c.page], c.heading)
 	}
 	pages, err := filepath.Glob("docs/*.md")
@@ -104,13 +119,4 @@ func TestStyleShellBlocksRejectBadInput(t *testing.T) {
 	const text = "# A\n```sh\n# no heading\n```\n```go\ncode\n```\n```sh\nsecond\n```\n" +
 		"## B\n  ```bash\nindented\n```\n```console\n$ typed\nprinted\n```\n"
 	require.Equal(t, []shellBlock{{"A", "second\n"}, {"B", "indented\n"}, {"B", "typed\n"}}, notRun(text, []string{"A"}))
-}
-
-// inReleaseCheck keeps a block out of the gate, because it compiles for long or plays scenarios of redlock chaos.
-func inReleaseCheck(run func(*testing.T, string)) func(*testing.T, string) {
-	return func(t *testing.T, lines string) {
-		t.Helper()
-		testmain.ReleaseOnly(t)
-		run(t, lines)
-	}
 }

@@ -34,7 +34,6 @@ func requireChaosTranscript(t *testing.T, lines, exitCode string) {
 
 const firstChaosRun = "A first run"
 
-//gotest:campaign
 func TestChaosPage_FirstRunPassesAPlainLock(t *testing.T) {
 	testmain.Long(t)
 	requireChaosTranscript(t, blockUnder(t, "chaos-testing", firstChaosRun), "0")
@@ -62,8 +61,6 @@ func runJudge(t *testing.T, lines string) {
 }
 
 // The recipe's program is the page's Go program.
-//
-//gotest:campaign
 func TestChaosInGoTest(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -96,7 +93,6 @@ func TestChaosLoopWithoutRenewalPassesLongWork(t *testing.T) {
 	})
 }
 
-//gotest:campaign
 func TestChaosLoop_PassesBugsWithoutRenewal(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -129,7 +125,7 @@ const plainLockMain = `func main() {
 func exampleMain() {`
 
 func TestChaosLoop_LetsLateGrantTestALibrarysValidity(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
 

@@ -182,7 +182,6 @@ func TestPythonAndGoExcludeEachOther(t *testing.T) {
 	})
 
 	t.Run("a node hangs", func(t *testing.T) {
-		testmain.Long(t)
 		b := startBoth(t, 3)
 		b.servers[0].Stop()
 		defer b.servers[0].Cont()
@@ -193,7 +192,6 @@ func TestPythonAndGoExcludeEachOther(t *testing.T) {
 	})
 
 	t.Run("a Sentinel group", func(t *testing.T) {
-		testmain.Long(t)
 		py, group := startPython(t), locktest.StartGroup(t)
 		b := &bothLanguages{T: t, py: py, l: locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(group)}, quiet)}
 		require.NoError(t, b.l.Init(t.Context()))
@@ -264,7 +262,6 @@ func TestPythonLock_LacksQuarantineFairnessAndRunRecords(t *testing.T) {
 	})
 
 	t.Run("wake-ups and a turn", func(t *testing.T) {
-		testmain.Long(t)
 		b := startBoth(t, 1)
 		b.py.hold("inv")
 		first := b.waitsFor(b.l, "inv")
@@ -322,7 +319,6 @@ var traps = map[string]func(t *testing.T, code string){
 		b.hold("inv")
 	},
 	"`r.lock(\"lock:inv\", timeout=60)`": func(t *testing.T, code string) {
-		testmain.Long(t)
 		b := startBoth(t, 1, redlock.WithMaxTTL(2*time.Second), redlock.WithTTL(2*time.Second))
 		b.py.do("began, mine = time.monotonic(), " + code + "; assert mine.acquire()")
 		require.NoError(t, b.servers[0].Restart(t.Context(), true))
@@ -330,7 +326,6 @@ var traps = map[string]func(t *testing.T, code string){
 		b.py.do("assert time.monotonic() - began < mine.timeout")
 	},
 	"`r.lock(\"lock:inv\", timeout=10)` on a Cluster": func(t *testing.T, code string) {
-		testmain.Long(t)
 		py, cluster := startPython(t), locktest.StartCluster(t, 3, 0)
 		b := &bothLanguages{T: t, py: py, l: locktest.OverCluster(t, cluster, 1, quiet)}
 		require.NoError(t, b.l.Init(t.Context()))

@@ -140,8 +140,6 @@ func keepFull(t *testing.T, cache *redis.Client) {
 }
 
 // The commands of the README's section "Chaos-test your own code" run, and find no bugs in the worker.
-//
-//gotest:campaign
 func TestReadmeChaosTest(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -155,7 +153,7 @@ func TestReadmeChaosTest(t *testing.T) {
 
 // A reader's wrapper gives the work its caller's context, which has no lease. The example reports that as two holders.
 func TestReadmeChaosTestFindsAWrongContext(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	dir := withRedlock(t)
 	write(t, dir+"/worker.go", changed(t, page(t, "examples/chaostest/main.go"),

@@ -15,8 +15,6 @@ import (
 // Candidates in four processes, while a minority of five real servers fails at a time and
 // the processes themselves are paused and killed: never two leaders, rising numbers, and
 // nobody leaves. What the package says of the time without a leader holds.
-//
-//gotest:campaign
 func TestElectionsUnderTheFaultsOfChaos(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -24,8 +24,6 @@ import (
 // TestBeyondProfilesShowTwoHolders breaks one assumption of the lock at a time, on a majority: a judge that passes that
 // would pass anything. A random run shows two holders only by luck. So the profile's first fault meets a lease that
 // outlasts the test, and the rival starts after the fault.
-//
-//gotest:campaign
 func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

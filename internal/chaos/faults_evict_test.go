@@ -31,6 +31,7 @@ func TestRandomFaultsEvictOnlyInCacheMode(t *testing.T) {
 }
 
 func TestCacheModeIsCleanUnderEvictions(t *testing.T) {
+	testmain.Long(t)
 	all := []int{0, 1, 2}
 	out, err := runSchedule(t, Config{Nodes: 3, CacheMode: true}, fault.Fault{Kind: fault.EvictVolatile, Nodes: all}, fault.Fault{Kind: fault.EvictAllKeys, Nodes: all[:1]})
 	require.NoError(t, err)

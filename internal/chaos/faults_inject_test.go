@@ -19,7 +19,6 @@ import (
 // runSchedule is a run whose schedule is faults, for up to a minute.
 func runSchedule(t *testing.T, c Config, faults ...fault.Fault) (Result, error) {
 	t.Helper()
-	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	c.For = 2 * time.Second
@@ -39,6 +38,7 @@ func runSchedule(t *testing.T, c Config, faults ...fault.Fault) (Result, error) 
 
 // Two successors of one client would leave one that nobody stops, whose keys look like leftovers.
 func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
+	testmain.Long(t)
 	kill := fault.Fault{Kind: fault.KillClient}
 	hang := fault.Fault{Kind: fault.StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
 	out, err := runSchedule(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
@@ -69,7 +69,6 @@ func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
 // The command notes its actions in a file.
 func userNodesWithCommand(t *testing.T, script string) (c Config, actions func() string) {
 	t.Helper()
-	testmain.Long(t)
 	dir := t.TempDir()
 	for _, s := range redistest.Start(t, 3, redisproc.Options{}) {
 		c.URLs = append(c.URLs, s.Addr())
@@ -89,7 +88,7 @@ func userNodesWithCommand(t *testing.T, script string) (c Config, actions func()
 func stopOf(node int) fault.Fault { return fault.Fault{Kind: fault.CommandStop, Nodes: []int{node}} }
 
 func TestUserNodesAreHarmedOneAtATime(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	c, actions := userNodesWithCommand(t, "")
 	out, err := runSchedule(t, c, stopOf(0), stopOf(1), stopOf(2))
 	require.NoError(t, err)
@@ -98,7 +97,7 @@ func TestUserNodesAreHarmedOneAtATime(t *testing.T) {
 }
 
 func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	c, _ := userNodesWithCommand(t, `test $REDLOCK_ACTION$REDLOCK_INDEX != cont1 || { kill -CONT $(cat $REDLOCK_PORT); redis-cli -p $REDLOCK_PORT flushall; }`)
 	out, err := runSchedule(t, c, stopOf(0), stopOf(1))
 	require.NoError(t, err)
@@ -106,7 +105,7 @@ func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
 }
 
 func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	for script, says := range map[string]string{"exit 0": "the same server still answers", "test $REDLOCK_ACTION = cont || exit 3": "exit status 3"} {
 		c, _ := userNodesWithCommand(t, script)
 		out, err := runSchedule(t, c, stopOf(0), fault.Fault{Kind: fault.Reset, Nodes: []int{1}})
@@ -118,7 +117,7 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 
 // A run is clean even if the node command's stop takes effect only after 2 s, or if its cont fails the first nine times.
 func TestACommandMayTakeItsTime(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	for _, script := range []string{
 		`test $REDLOCK_ACTION = cont || { (sleep 2; kill -STOP $(cat $REDLOCK_PORT)) >/dev/null 2>&1 & exit 0; }`,
 		`test $REDLOCK_ACTION = stop || test $(grep -c cont log) -gt 9 || exit 1`,
@@ -132,7 +131,7 @@ func TestACommandMayTakeItsTime(t *testing.T) {
 
 // docker knows stop and start, but not cont.
 func TestANodeThatCannotBeResumedIsStarted(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	c, actions := userNodesWithCommand(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
 	_, err := runSchedule(t, c, stopOf(0), stopOf(1))
 	require.ErrorContains(t, err, "could not be undone")

@@ -28,7 +28,6 @@ type maintenance struct {
 // runMaintenance is a run with clients, whose faults are made by work. It requires that the run's verdict is Clean.
 func runMaintenance(t *testing.T, c Config, work func(maintenance)) {
 	t.Helper()
-	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	c.Nodes = 3
@@ -154,11 +153,12 @@ func (d maintenance) requireCluster(shards int, slot firstSlot) (addrs []string)
 }
 
 func TestMaintenanceOfMasters_LeavesTheVerdictClean(t *testing.T) {
+	testmain.Long(t)
 	runMaintenance(t, Config{}, maintenance.backups)
 }
 
 func TestMaintenanceOfSentinelGroups_LeavesTheVerdictClean(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	runMaintenance(t, Config{Deployment: testbed.Sentinel, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
@@ -167,7 +167,7 @@ func TestMaintenanceOfSentinelGroups_LeavesTheVerdictClean(t *testing.T) {
 }
 
 func TestMaintenanceOfACluster_LeavesTheVerdictClean(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	runMaintenance(t, Config{Deployment: testbed.Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()

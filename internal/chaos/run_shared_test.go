@@ -24,8 +24,6 @@ import (
 
 // TestSharedProbes_EndpointHasOneHolder is redlock chaos --as endpoint on one node, which no other can outvote, and whose
 // clients share their probes. The faults are scripted, so that a record has confirmed the master before each.
-//
-//gotest:campaign
 func TestSharedProbes_EndpointHasOneHolder(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

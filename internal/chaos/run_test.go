@@ -53,7 +53,7 @@ func TestAShortRunIsClean(t *testing.T) {
 }
 
 func TestARunLeavesUserNodesUnchanged(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
@@ -85,7 +85,7 @@ func TestARunLeavesUserNodesUnchanged(t *testing.T) {
 
 // A user's nodes are stopped and killed only by the user's command, which is told the node and the action.
 func TestTheNodeCommandPausesUserNodes(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)

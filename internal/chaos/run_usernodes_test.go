@@ -35,7 +35,6 @@ func requireCutOffAndCleanup(t *testing.T, url string, servers ...*redisproc.Ser
 
 func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 	t.Helper()
-	testmain.Long(t)
 	testmain.NeedRedis(t)
 	c, err := redisproc.StartCluster(context.Background(), masters, 0)
 	require.NoError(t, err)
@@ -44,7 +43,7 @@ func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 }
 
 func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 
 	t.Run("a socket and an endpoint", func(t *testing.T) {
@@ -75,6 +74,7 @@ func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 }
 
 func TestAClusterOfOneMasterIsNotHarmed(t *testing.T) {
+	testmain.Long(t)
 	_, url := startUserCluster(t, 1)
 	_, err := Run(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"})
 	require.ErrorIs(t, err, testbed.ErrNoMinority)

@@ -158,7 +158,7 @@ func TestChaosFitsItsTableIn80Columns(t *testing.T) {
 }
 
 func TestChaos_InjectsItsFaultIntoALongHoldNotABriefOne(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	brief := `printf 'queue %s.0\n' $CHAOS_CLIENT $CHAOS_CLIENT >>"$CHAOS_LOG"; sleep 0.3; `
 	job := `"` + os.Args[0] + `" run job -- timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`
 	r := underChaos(t, brief+job, "--scenario", "crash", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
@@ -167,7 +167,7 @@ func TestChaos_InjectsItsFaultIntoALongHoldNotABriefOne(t *testing.T) {
 
 // A service may exit when it has lost its lock.
 func TestChaos_LetsTheHolderExitAfterAFault(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	job := `timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'`
 	r := underChaos(t, `while :; do "`+os.Args[0]+`" run job -- `+job+`; test $? = 124 || exit 9; done`, "--scenario", "cut-off", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
 	require.Equal(t, 0, r.code, r.out+r.err)

@@ -46,7 +46,7 @@ func TestChaos_SelfHosted(t *testing.T) {
 }
 
 func TestChaos_OnTheUsersNodes(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	f := newFleet(t)
 	r := run(t, f.env, "--nodes", strings.Join(f.addrs(), ","), "chaos", "--for", "4s", "--clients", "2")
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
@@ -64,7 +64,6 @@ const holdsForever = `while sleep 0.05; do
 	"$0" run --prefix own: --ttl 1h --max-ttl 1h --wait 0s job -- sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.02; done'
 done`
 
-//gotest:campaign
 func TestChaos_DetectsViolationsUnderTheBeyondProfile(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -59,9 +59,6 @@ var stages = map[string]stage{
 	"man":        {needs: []string{"man"}},
 }
 
-// waitsForAFailover reports whether an example takes too long for the gate.
-func waitsForAFailover(line string) bool { return strings.Contains(line, " --as ") }
-
 // inItsShell returns a line of bash that runs an example in the shell that it is for.
 func inItsShell(line string) string {
 	switch {
@@ -120,9 +117,7 @@ func TestEveryExampleRuns(t *testing.T) {
 
 			var lines strings.Builder
 			for _, example := range rows {
-				if !waitsForAFailover(example.term) || testmain.Release(t) {
-					fmt.Fprintln(&lines, inItsShell(example.term))
-				}
+				fmt.Fprintln(&lines, inItsShell(example.term))
 			}
 
 			dir := examplesFolder(t)

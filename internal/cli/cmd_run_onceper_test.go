@@ -154,7 +154,7 @@ func TestRunCrashPause(t *testing.T) {
 // Twenty hosts start a job one after the other, on two simulated days, while two of three servers restart empty. The
 // job runs once a day.
 func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	const (
 		hosts  = 20

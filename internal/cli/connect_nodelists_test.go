@@ -93,7 +93,7 @@ func TestHostsWithDifferentNodeListsAreWarned(t *testing.T) {
 
 // A client that replaces a node as docs/operations.md says is not mistaken for one with another list.
 func TestReplacingANodeAsDocumentedCausesNoListWarning(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
 	a, b := startJob(t, f.env, "a"), startJob(t, f.env, "b")

@@ -61,7 +61,7 @@ func usedServer(t *testing.T, keys int, trip time.Duration) (admin *redis.Client
 
 // The commands work on a server that is in use, read its keys at most once, and show no progress in a pipe.
 func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	const keys = 400_000
 	admin, addr := usedServer(t, keys, 2*time.Millisecond)
 	env := []string{"REDLOCK_NODES=" + addr}

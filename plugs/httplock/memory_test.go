@@ -84,7 +84,6 @@ func TestOnlyMemoryWithLimitsHasTheDefaultLimitOfBytes(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestNewMemoryHasNoLimitOfKeys(t *testing.T) {
 	testmain.Long(t)
 	m, answer := httplock.NewMemory(time.Hour), new(httplock.Answer)

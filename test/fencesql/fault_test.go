@@ -166,7 +166,7 @@ func TestNewKeysDoNotWaitForEachOther(t *testing.T) {
 // A holder whose connection ends inside write leaves nothing, and keeps nobody out. One
 // that is paused there does, until the database ends its transaction.
 func TestAHolderThatStopsInsideAWrite(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	on(t, isolations(t), func(t *testing.T, d database) {
 		g := openGated(t, d)
 		require.NoError(t, g.Write(t.Context(), "a", 35, "old"))

@@ -378,8 +378,6 @@ var moreStories = []mutantCase{
 }
 
 // This test plays every scenario with all guards on. It needs no switches, so it can run with the race detector.
-//
-//gotest:compute
 func TestScenarios_FindNoViolationWithAllGuardsOn(t *testing.T) {
 	for _, c := range slices.Concat(mutantCases, moreStories) {
 		t.Run(c.name, func(t *testing.T) { require.Empty(t, c.scenario(t)) })
@@ -406,8 +404,6 @@ func TestEveryMutantHasACase(t *testing.T) {
 
 // TestMutants plays all cases, and the controls in virtual time, in a program of its own: only there can guards be
 // turned off (package mutant).
-//
-//gotest:compute
 func TestMutants(t *testing.T) {
 	testmain.Long(t)
 	if !mutant.Switched() {

@@ -212,8 +212,6 @@ var listSeeds = flag.Int("lists.seeds", 30, "how many seeds TestSimulationLists 
 
 // In seeded runs with faults and replaced servers, no host is warned while all have the same list of nodes. Once one host
 // has another list, every host is warned.
-//
-//gotest:compute
 func TestSimulationLists(t *testing.T) {
 	for seed := range uint64(testmain.Share(t, *listSeeds)) {
 		violation, log := playLists(t, seed)

@@ -163,8 +163,6 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 
 // TestNoWriterWithReaders is random readers and writers of one name while nodes fail, and all of them forget: as
 // long as anybody may rely on a lease, nobody has one that excludes it. And both kinds go on getting the lock.
-//
-//gotest:compute
 func TestNoWriterWithReaders(t *testing.T) {
 	testmain.Long(t)
 	s := share(t, 6)

@@ -177,10 +177,10 @@ func scenarioMeetingWhileANodeHangs(t *testing.T) string {
 const soonEnough = 120 * time.Millisecond
 
 // playRows requires one winner in every meeting of every row. Among near and healthy nodes it has to win soon.
-func playRows(t *testing.T, rows map[string]meeting) {
+func playRows(t *testing.T, seeds int, rows map[string]meeting) {
 	for name, m := range rows {
 		t.Run(name, func(t *testing.T) {
-			seeds, failed, slowest := testmain.Share(t, *meetingSeeds), []uint64(nil), time.Duration(0)
+			failed, slowest := []uint64(nil), time.Duration(0)
 			for seed := range uint64(seeds) {
 				won, first := m.play(t, seed)
 				if slowest = max(slowest, first); won != 1 {
@@ -204,9 +204,8 @@ var (
 	fenced   = []redlock.LockOption{redlock.WithFencing()}
 )
 
-//gotest:compute
 func TestASplitVoteHasAWinner(t *testing.T) {
-	playRows(t, map[string]meeting{
+	playRows(t, testmain.Share(t, *meetingSeeds), map[string]meeting{
 		"two":                      {nodes: 3, callers: 2},
 		"three":                    {nodes: 3, callers: 3},
 		"five":                     {nodes: 3, callers: 5},
@@ -232,9 +231,8 @@ func TestASplitVoteHasAWinner(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
-	playRows(t, map[string]meeting{
+	playRows(t, testmain.Share(t, *meetingSeeds), map[string]meeting{
 		"plain":                     {cold: true, nodes: 3, callers: 3},
 		"a node is down":            {cold: true, nodes: 3, callers: 5, down: 1},
 		"fair":                      {cold: true, nodes: 3, callers: 3, opts: fair},
@@ -247,7 +245,6 @@ func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
 	rows := make(map[string]meeting)
 	for kind, m := range map[string]meeting{
@@ -267,15 +264,13 @@ func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
 			}
 		}
 	}
-	playRows(t, rows)
+	playRows(t, testmain.Share(t, *meetingSeeds), rows)
 }
 
 // A split vote is settled in round trips, also where one of them takes most of the node timeout.
-//
-//gotest:compute
 func TestASplitVoteHasAWinnerAtADistance(t *testing.T) {
 	const far = 200 * time.Millisecond
-	playRows(t, map[string]meeting{
+	playRows(t, testmain.Share(t, *meetingSeeds), map[string]meeting{
 		"five nodes":        {nodes: 5, callers: 5, far: far},
 		"a node is down":    {nodes: 3, callers: 2, far: far / 2, down: 1},
 		"a key is left":     {nodes: 3, callers: 2, far: far, left: true},

@@ -109,8 +109,6 @@ const maxSchedules = 1000
 
 // TestInterleavingsFindRegressions turns the guards against races off, one after the other, and then those that the
 // storms aim at.
-//
-//gotest:compute
 func TestInterleavingsFindRegressions(t *testing.T) {
 	testmain.Long(t)
 	all, err := mutant.All("../..")
@@ -137,8 +135,6 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 
 // TestInterleavings plays schedules of whole Lockers with all guards on, and fewer of each special kind and storm:
 // `make interleavings SEEDS=10000`.
-//
-//gotest:compute
 func TestInterleavings(t *testing.T) {
 	testmain.Long(t)
 	path := buildPlayer(t, "")

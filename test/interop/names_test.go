@@ -64,7 +64,7 @@ func run(t *testing.T, source string, args ...string) string {
 
 // A program that changes nothing but its imports does what it did.
 func TestOnlyImportsChange(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	source, err := os.ReadFile("testdata/program.go")
 	require.NoError(t, err)
 	before := run(t, string(source), initialised(t, 3)...)

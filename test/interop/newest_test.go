@@ -1,7 +1,7 @@
 package interop
 
-// This module requires the newest go-redis and client_golang, and the root module the oldest. make test-long runs some
-// of the root's tests here a second time (newestTests in .ci/gotest/parts.go). These imports keep what those tests need in
+// This module requires the newest go-redis and client_golang, and the root module the oldest. make test-newest runs some
+// of the root's tests here a second time. These imports keep what those tests need in
 // go.mod and go.sum.
 import (
 	_ "github.com/prometheus/client_golang/prometheus"

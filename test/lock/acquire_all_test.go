@@ -86,7 +86,6 @@ func TestAcquireAll_LeavesNothingWhenItFails(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestDoAll_DoesNotDeadlockOnOppositeOrders(t *testing.T) {
 	for processes, s := range map[int]setup{1: fencedSetup, 2: {delay: time.Millisecond}} {
 		inCase(t, fmt.Sprint(processes, " processes"), s, func(t *testing.T, w *world) {
@@ -348,7 +347,7 @@ func TestAcquireAll_IsNotStarvedByHandOvers(t *testing.T) {
 		hold            holdTime
 	}
 
-	for _, c := range firstOrAll(t,
+	for _, c := range testmain.FirstOrAll(t,
 		contest{rack, 2 * time.Second, 4, between(100*time.Millisecond, 300*time.Millisecond)},
 		contest{rack, 10 * time.Second, 8, between(300*time.Millisecond, 900*time.Millisecond)},
 		contest{region, 10 * time.Second, 32, longestTurn},

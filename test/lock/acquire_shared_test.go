@@ -305,7 +305,6 @@ func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestAcquireShared_TakesTurnsWithWriters(t *testing.T) {
 	const hold = 100 * time.Millisecond
 	for name, c := range map[string]struct {

@@ -237,8 +237,6 @@ func TestAcquire_ResolvesAnEvenSplitVote(t *testing.T) {
 }
 
 // Each process is at a random distance from each node. They do not keep splitting the votes.
-//
-//gotest:compute
 func TestAcquire_ServesFiftySimultaneousCallers(t *testing.T) {
 	const processes = 50
 	for _, wait := range append(slices.Repeat([]time.Duration{300 * time.Millisecond}, testmain.Share(t, 20)), time.Minute) {
@@ -398,7 +396,6 @@ func namesToUse(t *testing.T, usual int) int {
 	return n
 }
 
-//gotest:compute
 func TestAcquire_KeepsNoMemoryOfReleasedLocks(t *testing.T) {
 	testmain.Long(t)
 	inWorld(t, setup{}, func(t *testing.T, w *world) {

@@ -302,23 +302,11 @@ func playCall(t *testing.T, call answerCall, c cast, m mishap, at int) (isHit bo
 // maxBatches ends the plays of a call that sends requests for as long as it lasts.
 const maxBatches = 24
 
-var answersAll = flag.Bool("answers.all", false, "play every cast in TestAnswers, which takes over half an hour on two cores, and more than 10 GB")
-
-// stride returns n if one in n casts is to be played. It is a prime, so that the flags of those casts differ.
-func stride(t *testing.T) int {
-	switch {
-	case *answersAll:
-		return 1
-	case testmain.Soak(t):
-		return 23
-	}
-	return 127
-}
+// A prime stride makes the flags of the chosen casts differ.
+var stride = flag.Int("answers.stride", 127, "play one in this many casts in TestAnswers; 1 takes over half an hour on two cores, and more than 10 GB")
 
 // Each call meets each mishap on one node, on three of which one is down, and on a share of the other casts that differs
 // from one pair to the next.
-//
-//gotest:compute
 func TestAnswers_AreTrueWhateverIsLost(t *testing.T) {
 	casts := allCasts()
 	always := []cast{{nodes: 1, mode: byDefault}, {nodes: 3, down: 1, waits: true, mode: byDefault}}
@@ -326,9 +314,9 @@ func TestAnswers_AreTrueWhateverIsLost(t *testing.T) {
 	for i, call := range answerCalls() {
 		t.Run(call.name, func(t *testing.T) {
 			t.Parallel()
-			for j, m := range firstOrAll(t, mishaps...) {
+			for j, m := range testmain.FirstOrAll(t, mishaps...) {
 				for k, c := range casts {
-					hasTurn := !testmain.Short(t) && (k+i*len(mishaps)+j)%stride(t) == 0
+					hasTurn := !testmain.Short(t) && (k+i*len(mishaps)+j)%*stride == 0
 					isChosen := hasTurn || slices.Contains(always, c)
 					isRefused := call.isNotForCaches && c.mode == withLedger
 					if !isChosen || isRefused {

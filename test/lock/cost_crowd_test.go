@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -59,13 +60,12 @@ func costOfACrowd(t *testing.T, callers int, kindOf func(who int) kind) (waiting
 	return waiting, perCaller
 }
 
-//gotest:compute
+var smallCrowd = flag.Int("crowd", 100, "the callers of the smaller crowd in TestCost_OfACallerIsFlatInACrowd")
+
 func TestCost_OfACallerIsFlatInACrowd(t *testing.T) {
-	few := 100
+	few := *smallCrowd
 	if testmain.Short(t) {
 		few = 20
-	} else if testmain.Soak(t) {
-		few = 1000
 	}
 	for name, kindOf := range crowdKinds {
 		t.Run(name, func(t *testing.T) {

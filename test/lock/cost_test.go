@@ -121,7 +121,6 @@ func TestCost_OfAGrantIsFlatAmongHundreds(t *testing.T) {
 	t.Run("fair", func(t *testing.T) { requireGrantsScale(t, 200, redlock.WithFair()) })
 }
 
-//gotest:compute
 func TestCost_OfAGrantIsFlatAmongThousands(t *testing.T) {
 	testmain.Long(t)
 	requireGrantsScale(t, 2000)

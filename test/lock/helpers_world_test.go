@@ -18,7 +18,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // setup describes a world. Its zero value is three nodes that answer at once.
@@ -85,21 +84,12 @@ func inCase(t *testing.T, name string, s setup, test func(t *testing.T, w *world
 	t.Run(name, func(t *testing.T) { inWorld(t, s, test) })
 }
 
-// atEachDistance runs a test in one region, and as a long test also in one rack and across an ocean.
+// atEachDistance runs a test in one region, in one rack and across an ocean.
 func atEachDistance(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	for _, roundTrip := range firstOrAll(t, region, rack, ocean) {
+	for _, roundTrip := range []time.Duration{region, rack, ocean} {
 		inCase(t, roundTrip.String(), setup{roundTrip: roundTrip}, test)
 	}
-}
-
-// firstOrAll returns the first case for a quick test, and all of them for a long one.
-func firstOrAll[T any](t *testing.T, cases ...T) []T {
-	t.Helper()
-	if testmain.Short(t) {
-		return cases[:1]
-	}
-	return cases
 }
 
 // withTTLs sets the TTL and the max TTL, before more options.

@@ -336,7 +336,7 @@ func TestWithHooks_ReportsAnOutageDespiteIdleConnections(t *testing.T) {
 }
 
 // Each death of a node is told once, and so is each return, whether the Locker is busy or
-// has nothing to do: REDLOCK_TEST_DEATHS=200 go test -run EachOutageOnce_OnRedis ./test/lock plays more of them.
+// has nothing to do: REDLOCK_TEST_DEATHS=200 TEST_SIZE=long go test -run EachOutageOnce_OnRedis ./test/lock plays more of them.
 func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	deaths, err := strconv.Atoi(os.Getenv("REDLOCK_TEST_DEATHS"))

@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is the undo of a run record or a crash marker whose write has met a passing fault.
@@ -59,7 +60,7 @@ func TestJob_RunsOnceWhereverTheServersStall(t *testing.T) {
 	}
 
 	for name, c := range scenes {
-		for _, seed := range firstOrAll[uint64](t, 0, 1, 2, 3, 4, 5) {
+		for _, seed := range testmain.FirstOrAll[uint64](t, 0, 1, 2, 3, 4, 5) {
 			t.Run(fmt.Sprint(name, ", seed ", seed), func(t *testing.T) {
 				// The stall moves on by one request each time, until the hosts no longer get that far.
 				for request, hasStalled := int32(1), true; hasStalled; request++ {

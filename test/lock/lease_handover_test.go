@@ -266,7 +266,7 @@ func holdsSatOut(w *world, busy, other *redlock.Locker, k kind, hold, arrives ti
 func TestHandOver_EndsAfterALongHoldIfAnotherWaits(t *testing.T) {
 	for _, roundTrip := range []time.Duration{rack, 40 * time.Millisecond} {
 		for _, k := range lockKinds(hot) {
-			for _, arrives := range firstOrAll(t, 750*time.Millisecond, 0, 300*time.Millisecond, 2750*time.Millisecond) {
+			for _, arrives := range testmain.FirstOrAll(t, 750*time.Millisecond, 0, 300*time.Millisecond, 2750*time.Millisecond) {
 				inCase(t, fmt.Sprint(roundTrip, " ", k.name, " after ", arrives), setup{roundTrip: roundTrip}, func(t *testing.T, w *world) {
 					require.Zero(t, holdsSatOut(w, w.process(), w.process(), k, time.Second, arrives))
 				})

@@ -286,7 +286,7 @@ func TestLease_IsNeverReturnedExpiredAfterAClockJump(t *testing.T) {
 	}
 
 	for name, call := range calls {
-		for _, nodes := range firstOrAll(t, 1, 3) {
+		for _, nodes := range testmain.FirstOrAll(t, 1, 3) {
 			t.Run(fmt.Sprintf("%s over %d", name, nodes), func(t *testing.T) {
 				// The clock jumps at its first reading, then at its second, and so on until the call needs fewer readings.
 				for at, came := 1, true; came; at++ {
@@ -345,7 +345,6 @@ func TestWithTTL_StoresOrRefusesExtremeDurations(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestP10_WithMaxHold_EndsTheLeaseAndLeavesTheKey(t *testing.T) {
 	for name, waits := range map[string]bool{"another process waits": true, "the same process comes later": false} {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {

@@ -204,11 +204,10 @@ func TestSemaphore_GivesACrowdFreePermitsAtOnce(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestSemaphore_KeepsItsPermitsInUse(t *testing.T) {
 	const permits, holds = 8, 10
 	type load struct{ processes, callers int }
-	for _, c := range firstOrAll(t, load{4, 6}, load{1, 24}, load{24, 1}) {
+	for _, c := range testmain.FirstOrAll(t, load{4, 6}, load{1, 24}, load{24, 1}) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			atEachDistance(t, func(t *testing.T, w *world) {
 				hold, all := 30*w.roundTrip, w.processes(c.processes)
@@ -230,7 +229,6 @@ func TestSemaphore_KeepsItsPermitsInUse(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestSemaphore_GrantsAllSimultaneousTries(t *testing.T) {
 	for _, c := range []struct{ permits, processes, callers int }{{2, 2, 1}, {8, 8, 1}, {8, 1, 8}, {32, 4, 8}, {100, 10, 2}, {4, 6, 2}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
@@ -574,7 +572,7 @@ func readsEachPermit(c backend.Call) bool {
 
 // The TTL of 30 s is above the max TTL, like that of a ticket.
 func TestSemaphore_PollsWithoutReadingEachPermit(t *testing.T) {
-	for _, ttl := range firstOrAll(t, 30*time.Second, time.Second, locktest.DefaultTTL) {
+	for _, ttl := range testmain.FirstOrAll(t, 30*time.Second, time.Second, locktest.DefaultTTL) {
 		inCase(t, ttl.String(), setup{roundTrip: region}, func(t *testing.T, w *world) {
 			w.fill(w.process(), 100, redlock.WithTTL(ttl))
 			l := w.process()

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The holder keeps the lock until it decides. A multi-lock is wanted as soon as one of its locks is.
@@ -109,8 +110,6 @@ func askBeforeTheHolderReads(w *world, others int, early time.Duration, acquire 
 }
 
 // Two workers of one process take turns beside the nodes. So may those of other processes.
-//
-//gotest:compute
 func TestAskFor_GivesTheLockToTheProcessThatAsked(t *testing.T) {
 	ways := map[string]func(w *world, l *redlock.Locker) (*redlock.Lease, error){
 		"WithAsking": func(w *world, l *redlock.Locker) (*redlock.Lease, error) {
@@ -132,9 +131,9 @@ func TestAskFor_GivesTheLockToTheProcessThatAsked(t *testing.T) {
 
 	for name, acquire := range ways {
 		for _, others := range []int{0, 2} {
-			for _, roundTrip := range firstOrAll(t, 200*time.Millisecond, 30*time.Millisecond, 4*time.Millisecond, time.Millisecond, 100*time.Microsecond) {
+			for _, roundTrip := range testmain.FirstOrAll(t, 200*time.Millisecond, 30*time.Millisecond, 4*time.Millisecond, time.Millisecond, 100*time.Microsecond) {
 				t.Run(fmt.Sprint(name, ", ", others, " others, ", roundTrip), func(t *testing.T) {
-					for _, early := range firstOrAll(t, upTo(8)...) { // the holder reads the request at any moment of the call
+					for _, early := range testmain.FirstOrAll(t, upTo(8)...) { // the holder reads the request at any moment of the call
 						inWorld(t, setup{roundTrip: roundTrip}, func(t *testing.T, w *world) {
 							askBeforeTheHolderReads(w, others, time.Duration(early)*roundTrip*3/4+roundTrip/8, acquire)
 						})

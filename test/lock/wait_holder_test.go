@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redsync"
 )
 
@@ -41,7 +42,7 @@ func (w *world) serveCrowd(lockers []*redlock.Locker, k kind, fault outage, last
 func TestWithHolderWait_ServesAllCallersThroughAnOutage(t *testing.T) {
 	for _, fault := range []outage{killed, emptied, hanging, stillLoading} {
 		for _, k := range append(slices.Clip(kinds), plainKind.with("long", redlock.WithTTL(30*time.Second))) {
-			for _, processes := range firstOrAll(t, 5, 1, 50) {
+			for _, processes := range testmain.FirstOrAll(t, 5, 1, 50) {
 				inCase(t, fmt.Sprint(fault.name, "/", k.name, "/", processes), setup{nodes: 1, delay: rack}, func(t *testing.T, w *world) {
 					w.serveCrowd(w.processes(processes), k, fault, 5*time.Second)
 				})

@@ -99,7 +99,7 @@ func TestAcquire_QueuesOneEntryPerProcess(t *testing.T) {
 func TestAcquire_ServesProcessesInOrderOfArrival(t *testing.T) {
 	mixed := []kind{plainKind, fairKind, readerKind, multiKind, plainKind, readerKind, fairKind, multiKind, multiKind, readerKind, plainKind, plainKind}
 	for name, arrivals := range map[string][]kind{"locks": mixed, "semaphore": slices.Repeat([]kind{permitKind}, 8)} {
-		for _, skew := range firstOrAll(t, 300*time.Millisecond, 0, time.Hour) {
+		for _, skew := range testmain.FirstOrAll(t, 300*time.Millisecond, 0, time.Hour) {
 			t.Run(fmt.Sprint(name, ", skew ", skew), func(t *testing.T) {
 				atEachDistance(t, func(t *testing.T, w *world) {
 					w.mems[0].SkewClock(skew, 1)
@@ -155,10 +155,9 @@ func TestAcquire_KeepsItsPlaceWhenAnEarlierCallerGivesUp(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestAcquire_KeepsItsPlaceThroughARollingRestart(t *testing.T) {
-	for _, k := range firstOrAll(t, plainKind, fairKind, multiKind, permitKind) {
-		for _, after := range firstOrAll(t, time.Second, 0, 30*time.Second) { // the last node is in quarantine, was not seen yet, or votes
+	for _, k := range testmain.FirstOrAll(t, plainKind, fairKind, multiKind, permitKind) {
+		for _, after := range testmain.FirstOrAll(t, time.Second, 0, 30*time.Second) { // the last node is in quarantine, was not seen yet, or votes
 			inCase(t, fmt.Sprint(k.name, " ", after), setup{roundTrip: region}, func(t *testing.T, w *world) {
 				held := w.hold(hot)
 				for node, n := range w.mems {
@@ -312,8 +311,6 @@ func TestAcquire_FollowsALeaseThatNobodyReleases(t *testing.T) {
 }
 
 // Callers of all kinds share processes, and some of them give up at any moment, also with the turn.
-//
-//gotest:compute
 func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 	for name, mix := range map[string][]kind{"locks": kinds[:4], "semaphore": {permitKind}} {
 		t.Run(name, func(t *testing.T) {
@@ -336,7 +333,7 @@ func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
 
 // The TTL of the first caller is over before the nodes' answers have come.
 func TestAcquire_IsNotHeldUpByACallerThatCannotWin(t *testing.T) {
-	for _, k := range firstOrAll(t, kinds...) {
+	for _, k := range testmain.FirstOrAll(t, kinds...) {
 		for process, where := range []string{"in its process", "in another process"} {
 			inCase(t, k.name+" "+where, setup{roundTrip: region}, func(t *testing.T, w *world) {
 				held, all := w.hold(hot), w.processes(2)
@@ -399,10 +396,8 @@ func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
 }
 
 // Waiters that come and go must not take, or reserve, the nodes on which the holder has to set its key again.
-//
-//gotest:compute
 func TestAcquire_LeavesRestartedNodesToTheHolder(t *testing.T) {
-	for _, k := range firstOrAll(t, kinds...) {
+	for _, k := range testmain.FirstOrAll(t, kinds...) {
 		inCase(t, k.name, setup{roundTrip: region}, func(t *testing.T, w *world) {
 			held := w.hold(hot)
 			w.keepBusy(0, w.process(), k, 0)

@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 var (
@@ -49,7 +50,7 @@ func TestWithQuorumWait_OutlastsAnOutage(t *testing.T) {
 	const lasts = 3 * time.Second
 	for _, fault := range []outage{killed, emptied, hanging, stillLoading, answersLost, slowBy(time.Second)} {
 		for _, k := range append(slices.Clip(kinds), permitOf(3), plainKind.with("long", redlock.WithTTL(time.Hour))) {
-			for _, wait := range firstOrAll(t, 0, time.Second) {
+			for _, wait := range testmain.FirstOrAll(t, 0, time.Second) {
 				inCase(t, fmt.Sprint(fault.name, "/", k.name, "/", wait), oneNode, func(t *testing.T, w *world) {
 					l := w.process()
 					fault.lasting(w, lasts)

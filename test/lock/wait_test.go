@@ -189,7 +189,6 @@ func TestWithWait_IsOneRoundForZeroAndEndlessForForever(t *testing.T) {
 	})
 }
 
-//gotest:compute
 func TestAcquire_KeepsNothingOfFailedRounds(t *testing.T) {
 	testmain.Long(t)
 	inCase(t, "memory and the error do not grow", setup{nodes: 1}, func(t *testing.T, w *world) {

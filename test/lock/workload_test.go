@@ -34,7 +34,6 @@ var (
 
 const workloadPermits = 2
 
-//gotest:compute
 func TestWorkload_KeepsEveryInvariant(t *testing.T) {
 	for seed := range testmain.Share(t, *workloadSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-//gotest:compute
 func TestOnlyAnUnchangedSearchIsSkipped(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedProgram(t, "spin")

@@ -11,7 +11,7 @@ import (
 // This file is the table of address events: an address or a name comes apart from its process, on real servers of every kind.
 // A cell requires one holder at a time, and that in the end the client from before the event locks wherever a new one does.
 //
-//	go test ./test/nodes -v -run 'TestAddressTable/Cluster_with_TLS/two_pods_swap'
+//	TEST_SIZE=long go test ./test/nodes -v -run 'TestAddressTable/Cluster_with_TLS/two_pods_swap'
 //
 // The other files that begin with addresstable_ have the events, the deployments, the clients and the checks.
 
@@ -105,8 +105,6 @@ var addressTable = []struct {
 
 // After each event of addressTable, with and without TLS, the old client locks wherever a new one does, and a lock has one
 // holder at a time. In an open cell the overlaps must only come to an end.
-//
-//gotest:campaign
 func TestAddressTable(t *testing.T) {
 	testmain.Long(t)
 

@@ -19,7 +19,7 @@ import (
 //
 // With -v the test prints each cell. To play one:
 //
-//	go test ./test/nodes -v -run 'TestBudget/Sentinel/^idle$/^failover$'
+//	TEST_SIZE=long go test ./test/nodes -v -run 'TestBudget/Sentinel/^idle$/^failover$'
 
 // ceiling is a row of a budget. It applies to the cells with one of its kinds, loads and faults; nil stands for all.
 type ceiling struct {
@@ -176,8 +176,6 @@ func (c budgetCell) check(t *testing.T, spent, healthy spending) {
 
 // For each kind of node, load and fault, a Locker's new connections and commands a second stay within serverBudget and
 // sentinelBudget, and within what checkRules allows beside the healthy cell.
-//
-//gotest:compute
 func TestBudget(t *testing.T) {
 	testmain.Long(t)
 	locktest.PrepareNetworks()

@@ -340,8 +340,6 @@ func playOperators(t *testing.T, seed int) {
 
 // No two clients hold the lock, whatever operators repeat, interrupt or undo. Afterwards the documented commands open one
 // list. The order of goroutines is not seeded, so a failure prints what happened.
-//
-//gotest:compute
 func TestOperators(t *testing.T) {
 	for seed := range cmp.Or(*operatorSeeds, testmain.Share(t, 50)) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {

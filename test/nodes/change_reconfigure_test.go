@@ -231,8 +231,6 @@ func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
 
 // TestReconfigureUnderFaults moves a deployment while its nodes die, hang, lose
 // replies and forget, with clients of both lists at work: at no time do two hold.
-//
-//gotest:compute
 func TestReconfigureUnderFaults(t *testing.T) {
 	for seed := range uint64(testmain.Share(t, 20)) {
 		synctest.Test(t, func(t *testing.T) { moveUnderFaults(t, rand.New(rand.NewPCG(seed, 7))) })

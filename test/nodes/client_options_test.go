@@ -111,11 +111,8 @@ type companions struct {
 	Routing        bool
 }
 
-// allCompanions returns every combination in the release check. The gate has each pair of a database, a user and routing.
-func allCompanions(t *testing.T) (all []companions) {
-	if !testmain.Release(t) {
-		return []companions{{}, {2, appUser, appPassword, true}, {2, openUser, "", false}, {0, openUser, "", true}}
-	}
+// allCompanions returns every combination of a database, a user and routing.
+func allCompanions() (all []companions) {
 	for _, db := range []int{0, 2} {
 		for _, routing := range []bool{false, true} {
 			all = append(all, companions{db, "", "", routing}, companions{db, appUser, appPassword, routing}, companions{db, openUser, "", routing})
@@ -203,7 +200,7 @@ func TestClientOptions_LeadTheLockWhereTheApplicationGoes(t *testing.T) {
 				continue
 			}
 
-			for _, with := range allCompanions(t) {
+			for _, with := range allCompanions() {
 				options := func() goRedisOptions {
 					o := kind.options(slices.Clone(pair.given.addrs))
 					with.addTo(o, kind)

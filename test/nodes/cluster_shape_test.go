@@ -344,7 +344,7 @@ func (o operator) addMaster() {
 
 // TestClusterGrowsAndShrinks adds a fourth master, follows the advice of Check, and then leaves two.
 func TestClusterGrowsAndShrinks(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	testmain.NeedProgram(t, "redis-cli")
 	c := locktest.StartCluster(t, 3, 0, staysMaster...)

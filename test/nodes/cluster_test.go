@@ -289,8 +289,6 @@ func (s *standingLeases) alive(t *testing.T, when string) {
 // TestClusterUnderLoad is what a Cluster's life brings, one after the other,
 // more than a quarantine apart: nothing of it may give a name to two, nor keep
 // the majority of the votes from working.
-//
-//gotest:campaign
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	// Not parallel: a failover makes dozens of buckets connect at once, and tests beside it would miss their deadlines.
@@ -362,7 +360,7 @@ func overClusters(tb testing.TB, clusters []*redisproc.Cluster, opts ...redlock.
 // Three real Clusters are one vote each. A failover of one, and the end of another, cost one vote. A planned failover while
 // a vote is missing gives no lock two holders. Leases that are held go on.
 func TestThreeClusters_KeepLeasesThroughFailoversAndTheLossOfOne(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	// Not parallel: a failover makes all buckets of both clients connect at once.
 	var clusters []*redisproc.Cluster
 	for range 3 {

@@ -150,8 +150,6 @@ func playSlowMinutes(t *testing.T, minutes []*slowMinute) {
 
 // All settings are the defaults. The sentinels and all masters of the Cluster have the fault too.
 // The test is not parallel, since time that other tests take from it adds to the delays.
-//
-//gotest:campaign
 func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 	testmain.Long(t)
 	var minutes []*slowMinute

@@ -157,8 +157,6 @@ func TestAQuickHandshakeReplacesNoSlowConnection(t *testing.T) {
 }
 
 // A second connection always answers its check first, and is no quicker with the renewal.
-//
-//gotest:compute
 func TestLeasesLiveWhileOnlyWritesAreSlow(t *testing.T) {
 	counts := []int{10, 1, 50}
 	if testmain.Short(t) {

@@ -221,7 +221,7 @@ func pairOf(t *testing.T, args ...string) (master, replica *redisproc.Server, be
 // the endpoint goes on leading there, and nothing but the silence of its replica tells. The
 // other zone goes on with the promoted one.
 func TestEndpoint_PartitionMakesNoSecondHolder(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	primary, replica, between := pairOf(t)
 	var here, there led

@@ -24,10 +24,7 @@ import (
 // This file plays failovers on real servers under processes of testdata/service. With -v it prints the tables of
 // docs/topologies.md. It requires only what no load can change: one holder at a time, and locks in the end.
 
-var (
-	wholeTable = flag.Bool("table", false, "play all rows of the failover tables, as the release check does")
-	tableLogs  = flag.Bool("table-logs", false, "print what the processes of the failover tables log")
-)
+var tableLogs = flag.Bool("table-logs", false, "print what the processes of the failover tables log")
 
 const (
 	tablePatience = 3 * redisproc.Patience
@@ -39,15 +36,14 @@ const (
 type tableRow struct {
 	client string // a key of tableStages
 	event  tableEvent
-	sample bool // played without -table, too
 	open   bool // documented to allow two holders
 }
 
 var failoverRows = []tableRow{
 	{client: "NewClient", event: onCrash},
 	{client: "NewClient", event: onPlanned},
-	{client: "NewClient", event: onPartition, sample: true},
-	{client: "NewClient", event: onRunsOn, sample: true},
+	{client: "NewClient", event: onPartition},
+	{client: "NewClient", event: onRunsOn},
 	{client: "NewClient", event: onCutOff, open: true},
 	{client: "NewClient", event: onCutOffGuarded},
 	{client: "NewClient", event: onEmpty, open: true},
@@ -56,16 +52,16 @@ var failoverRows = []tableRow{
 	{client: "Endpoint", event: onPlanned},
 	{client: "Endpoint", event: onPartition},
 	{client: "Endpoint", event: onRunsOn},
-	{client: "Endpoint", event: onCutOff, sample: true},
+	{client: "Endpoint", event: onCutOff},
 	{client: "Endpoint", event: onCutOffGuarded},
 	{client: "Endpoint", event: onEmpty},
 	{client: "Endpoint", event: onEmptyFromLone},
 	{client: "NewFailoverClient", event: onCrash},
-	{client: "NewFailoverClient", event: onPlanned, sample: true},
+	{client: "NewFailoverClient", event: onPlanned},
 	{client: "NewFailoverClient", event: onPartition},
 	{client: "NewFailoverClient", event: onRunsOn},
 	{client: "NewClusterClient", event: onCrash},
-	{client: "NewClusterClient", event: onPlanned, sample: true},
+	{client: "NewClusterClient", event: onPlanned},
 	{client: "NewClusterClient", event: onPartition},
 	{client: "NewClusterClient", event: onReshard},
 	{client: "NewClusterClient", event: onIdleSlots},
@@ -84,24 +80,16 @@ var rowsBeside = []tableRow{
 }
 
 // Through each event of failoverRows, a lock has one holder at a time unless the row is open, and locks are granted in the
-// end. Only -table and the release check play more than the sample rows.
-//
-//gotest:campaign
+// end.
 func TestFailoverTable(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	present := buildPresent(t, "testdata/service")
 	t.Parallel()
-	rows := slices.Clone(failoverRows)
-	if !*wholeTable && !testmain.Release(t) {
-		rows = slices.DeleteFunc(rows, func(r tableRow) bool { return !r.sample })
-	}
-	startRows(t, rows, map[string]string{"present": present}).Wait()
+	startRows(t, failoverRows, map[string]string{"present": present}).Wait()
 }
 
 // The claims of TestFailoverTable also hold for the rows of rowsBeside, in which processes of the previous release take part.
-//
-//gotest:campaign
 func TestFailoversBesideReleases(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

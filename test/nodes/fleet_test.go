@@ -23,7 +23,7 @@ import (
 //
 // To find the size at which a cell tips:
 //
-//	go test ./test/nodes -v -run 'TestAFleetRecovers/Sentinel/lease/stall' -fleet.size 600
+//	TEST_SIZE=long go test ./test/nodes -v -run 'TestAFleetRecovers/Sentinel/lease/stall' -fleet.size 600
 
 var fleetSize = flag.Int("fleet.size", 0, "the processes in each cell of TestAFleetRecovers and TestAFleetOfThousandsRecovers")
 
@@ -252,7 +252,6 @@ func playFleet(t *testing.T, kind budgetKind, scale fleetScale, load fleetLoad, 
 	}
 }
 
-//gotest:compute
 func TestAFleetRecovers(t *testing.T) {
 	testmain.Long(t)
 	locktest.PrepareNetworks()
@@ -276,8 +275,6 @@ func TestAFleetRecovers(t *testing.T) {
 }
 
 // A handshake takes 1 ms here, as with a key of RSA 2048. A probe from each process every 2 s would need more than two cores.
-//
-//gotest:compute
 func TestAFleetOfThousandsRecovers(t *testing.T) {
 	testmain.Long(t)
 	locktest.PrepareNetworks()

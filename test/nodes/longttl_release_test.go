@@ -272,8 +272,6 @@ func TestShutdown_WaitsOnlyForAQuorumOfGroups(t *testing.T) {
 }
 
 // The lock is nearly always held, so the promoted replica has the key of a holder that then releases on the old master.
-//
-//gotest:campaign
 func TestABusyLongLockIsNeverBlockedByFailovers(t *testing.T) {
 	testmain.Long(t)
 	g := locktest.StartGroup(t)

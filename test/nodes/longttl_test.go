@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"cmp"
+	"flag"
 	"testing"
 	"time"
 
@@ -46,12 +47,14 @@ func nodesOfServers(t *testing.T, servers []*redisproc.Server) []redlock.Node {
 	return nodes
 }
 
-// Each server restarts empty once the one before votes again. A soak run has the default settings.
+var restartsWithDefaults = flag.Bool("restart.defaults", false, "play the rolling restart of a long lease with the default max TTL and node timeout")
+
+// Each server restarts empty once the one before votes again.
 func TestALongLeaseHasOneHolderThroughARollingRestart(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	maxTTL, timeout := briefMaxTTL, locktest.RealTimeout
-	if testmain.Soak(t) {
+	if *restartsWithDefaults {
 		maxTTL, timeout = 0, 0
 	}
 	servers := redistest.Start(t, 3, redisproc.Options{})

@@ -339,7 +339,7 @@ func TestNodeLists_DeniedKeyFailsNoCheck(t *testing.T) {
 
 // Of a real group, too, the master that moved is no other server.
 func TestNodeLists_RealFailoverIsNoMismatch(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g, which := groupAndMasters(t)
 	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}

@@ -166,8 +166,6 @@ func (s *trier) String() string {
 
 // Through a first start, a restart, a kill or a stall of the master, no lock has two holders, and no acquire that waits
 // fails. With -v the test prints what each outage cost.
-//
-//gotest:campaign
 func TestOutagesOfOneRedis(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -153,8 +153,6 @@ func isKept(lease *redlock.Lease, grace time.Duration, over <-chan struct{}) boo
 }
 
 // The outages are as long as a lease survives on a quiet server.
-//
-//gotest:compute
 func TestCrowd_LeasesSurviveAnOutage(t *testing.T) {
 	testmain.Long(t)
 	for _, c := range []struct{ ttl, grace, length time.Duration }{
@@ -189,7 +187,6 @@ func TestCrowd_LeasesSurviveAnOutage(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestCrowd_TheFirstLockAfterAnOutage(t *testing.T) {
 	testmain.Long(t)
 	for _, length := range blackoutLengths {
@@ -322,8 +319,6 @@ func (c crowdCell) play(t *testing.T) spending {
 }
 
 // The budget on a crowded server, where it is lower than on a quiet one.
-//
-//gotest:compute
 func TestBudget_OfACrowdedServer(t *testing.T) {
 	testmain.Long(t)
 	locktest.PrepareNetworks()

@@ -171,7 +171,6 @@ func inPhases(t *testing.T, d farDeployment, ttl time.Duration, f func(phase int
 	return all.Wait
 }
 
-//gotest:compute
 func TestLeasesSurviveAnOutage(t *testing.T) {
 	testmain.Long(t)
 	for _, c := range []struct{ ttl, length time.Duration }{
@@ -258,7 +257,6 @@ func timesToLock(t *testing.T, d farDeployment, b blackout, length time.Duration
 	return waits
 }
 
-//gotest:compute
 func TestTheFirstLockAfterAnOutage(t *testing.T) {
 	testmain.Long(t)
 	for _, length := range blackoutLengths {
@@ -307,7 +305,6 @@ func triesAfterARest(t *testing.T, d farDeployment, b blackout, length time.Dura
 	return tries
 }
 
-//gotest:compute
 func TestARareCallSucceedsAfterAnOutage(t *testing.T) {
 	testmain.Long(t)
 	for _, length := range blackoutLengths {

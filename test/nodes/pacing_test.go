@@ -35,7 +35,6 @@ func failBusily(t *testing.T, l *redlock.Locker, d time.Duration) {
 	}
 }
 
-//gotest:compute
 func TestPacing_ACallerOfOnceASecondOrLessFindsItsServerAtOnce(t *testing.T) {
 	testmain.Long(t)
 	for _, every := range []time.Duration{node.EarlyDials.Every, 3 * time.Second, hedge.RestAfter + time.Second, time.Minute} {

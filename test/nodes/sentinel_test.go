@@ -367,7 +367,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 // An old master on real servers: it was frozen, not restarted, and is the only one left when
 // its successor is lost. Its sentinels name it again before they have told it to step down.
 func TestSentinel_FrozenMasterThatReturnsMakesNoSecondHolder(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	nodes := []redlock.Node{locktest.GroupNode(g)}

@@ -59,7 +59,6 @@ var everyFewSeconds = fleetLoad{run: func(s *fleetStage, p *fleetProcess) {
 	}
 }}
 
-//gotest:compute
 func TestSharedProbes_CostAFleetFewHandshakes(t *testing.T) {
 	testmain.Long(t)
 

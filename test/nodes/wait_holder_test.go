@@ -31,7 +31,6 @@ func clusterStage(t *testing.T) outageStage {
 	}}
 }
 
-//gotest:campaign
 func TestHolderWaitServesACrowdThroughAnOutage(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

@@ -197,7 +197,6 @@ func (c *typeChecker) reportNewerNames(info *types.Info) {
 
 var systems = []string{"linux", "darwin", "windows"}
 
-//gotest:compute
 func TestAllCodeCompilesOnEachSystemWithTheGoOfItsModule(t *testing.T) {
 	testmain.Long(t)
 	for _, goos := range systems {
@@ -212,7 +211,6 @@ func TestAllCodeCompilesOnEachSystemWithTheGoOfItsModule(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestTypeCheckerRejectsBadInput(t *testing.T) {
 	testmain.Long(t)
 	dir := t.TempDir()

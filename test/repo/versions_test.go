@@ -113,7 +113,6 @@ func moduleVersions(t *testing.T, service string) map[string]string {
 	return versions
 }
 
-//gotest:compute
 func TestAddingTheLockUpgradesNothing(t *testing.T) {
 	testmain.Long(t)
 	service := serviceWith(t, "v9.17.0")

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // afterEachRead is a client's hook that runs after each GET and PTTL.
@@ -57,6 +58,7 @@ func TestAProbeRecordThatExpiresIsNoLeftover(t *testing.T) {
 }
 
 func TestAKeyInAnotherMastersSlotIsNoLeftover(t *testing.T) {
+	testmain.Long(t)
 	cluster, _ := startUserCluster(t, 2)
 	const key = "lock:x"
 	var moved int

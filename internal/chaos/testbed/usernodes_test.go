@@ -16,7 +16,6 @@ import (
 
 func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 	t.Helper()
-	testmain.Long(t)
 	testmain.NeedRedis(t)
 	c, err := redisproc.StartCluster(context.Background(), masters, 0)
 	require.NoError(t, err)
@@ -25,6 +24,7 @@ func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 }
 
 func TestTheNodeCommandGetsTheMasterOfAShard(t *testing.T) {
+	testmain.Long(t)
 	c, url := startUserCluster(t, 3)
 	tb, err := New(t.Context(), Spec{URLs: []string{url}, NodeCommand: "true", Settings: Settings{TTL: time.Second, MaxTTL: time.Second}})
 	require.NoError(t, err)

@@ -121,7 +121,6 @@ type topology struct {
 
 // onEachTopology runs test on new servers of each kind.
 func onEachTopology(t *testing.T, test func(*testing.T, topology)) {
-	testmain.Long(t)
 	for _, top := range []topology{{kind: "server"}, {kind: "server", db: 3}, {kind: "endpoint"}, {kind: "sentinel", db: 3}, {kind: "cluster"}} {
 		t.Run(fmt.Sprint(top.kind, top.db), func(t *testing.T) {
 			t.Parallel()
@@ -243,6 +242,7 @@ func (top topology) lock(t *testing.T, user, prefix, mode string) error {
 }
 
 func TestACLLinesAreAcceptedAndLock_OnRedis(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	onEachTopology(t, func(t *testing.T, top topology) {
 		for i, prefix := range prefixes {
@@ -319,6 +319,7 @@ func (s server) follow(t *testing.T, user string, try func() error) {
 }
 
 func TestACLAdviceFixesAnExistingUser_OnRedis(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	onEachTopology(t, func(t *testing.T, top topology) {
 		cases := []struct{ rights, prefix, mode string }{
@@ -369,6 +370,7 @@ func TestACLAdviceFixesAUserThatHasLostKeys_OnRedis(t *testing.T) {
 }
 
 func TestACLAdviceOfCheckFixesAnExistingUser_OnRedis(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	onEachTopology(t, func(t *testing.T, top topology) {
 		check := func() error {

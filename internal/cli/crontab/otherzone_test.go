@@ -1,6 +1,7 @@
 package crontab
 
 import (
+	"flag"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -89,11 +90,11 @@ func (n *tally) add(ran, said bool) {
 	}
 }
 
-// simulated returns the year 2027, or outside the soak tests only the weeks in which New York and Europe begin daylight saving.
-func simulated(t *testing.T) (from, to time.Time) {
-	t.Helper()
-	testmain.Long(t)
-	if !testmain.Soak(t) {
+var wholeYear = flag.Bool("year", false, "simulate a whole year in the TestOtherZone tests")
+
+// simulated returns the weeks of 2027 in which New York and Europe begin daylight saving, or with -year all of it.
+func simulated() (from, to time.Time) {
+	if !*wholeYear {
 		return time.Date(2027, 3, 12, 0, 0, 0, 0, time.UTC), time.Date(2027, 3, 30, 0, 0, 0, 0, time.UTC)
 	}
 	return time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -101,9 +102,9 @@ func simulated(t *testing.T) (from, to time.Time) {
 
 const newYork, london, berlin, kolkata = "America/New_York", "Europe/London", "Europe/Berlin", "Asia/Kolkata"
 
-//gotest:compute
 func TestOtherZoneExplainsEveryDroppedStart(t *testing.T) {
-	from, to := simulated(t)
+	testmain.Long(t)
+	from, to := simulated()
 	for name, s := range map[string]setup{
 		"Debian, twice a day":       {schedule: "0 9,12 * * *", counts: "UTC", used: newYork, host: "UTC"},
 		"Debian, office hours":      {schedule: "0 9-17 * * 1-5", counts: "UTC", used: newYork, host: "UTC"},
@@ -119,9 +120,9 @@ func TestOtherZoneExplainsEveryDroppedStart(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestOtherZoneLeavesWorkingSetupsAlone(t *testing.T) {
-	from, to := simulated(t)
+	testmain.Long(t)
+	from, to := simulated()
 	for name, s := range map[string]setup{
 		"cronie, twice a day":     {schedule: "0 9,12 * * *", counts: newYork, used: newYork, host: "UTC"},
 		"cronie, office hours":    {schedule: "0 9-17 * * 1-5", counts: newYork, used: newYork, host: "UTC"},

@@ -1,6 +1,6 @@
 //go:build newest
 
-// The oldest go-redis reports no metrics, so this file builds only with the newest. See newestTests in .ci/gotest.
+// The oldest go-redis reports no metrics, so this file builds only with the newest. make test-newest runs it.
 
 package redisconn
 

@@ -36,8 +36,6 @@ var pipelineScopes = map[string][]pipelineScope{
 }
 
 // No state of node.Pipeline that is reachable within the scopes chosen by -search has a violation.
-//
-//gotest:compute
 func TestSearchPipeline(t *testing.T) {
 	testmain.Long(t)
 	require.Contains(t, pipelineScopes, *searchSize)

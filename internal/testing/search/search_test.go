@@ -29,8 +29,6 @@ var searchScopes = map[string][]searchScope{
 }
 
 // No protocol.State that is reachable within the scopes chosen by -search has a violation.
-//
-//gotest:compute
 func TestSearch(t *testing.T) {
 	testmain.Long(t)
 	require.Contains(t, searchScopes, *searchSize)

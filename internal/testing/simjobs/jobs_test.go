@@ -18,8 +18,6 @@ func playJobs(t *testing.T, set JobSettings) map[string]int {
 }
 
 // [Jobs] finds no violation under faults. In the long form, most ticks must also run, and each listed event must occur.
-//
-//gotest:compute
 func TestJobsOnTwentyHosts(t *testing.T) {
 	if testmain.Short(t) {
 		playJobs(t, JobSettings{Ticks: 15})
@@ -35,14 +33,11 @@ func TestJobsOnTwentyHosts(t *testing.T) {
 	}
 }
 
-//gotest:compute
 func TestJobsMissNoTickWithoutFaults(t *testing.T) {
 	require.Zero(t, playJobs(t, JobSettings{Ticks: testmain.Share(t, 40), Calm: true})["ticks missed"])
 }
 
 // [Jobs] finds no violation with any of these options, and there are more than half as many runs as ticks.
-//
-//gotest:compute
 func TestJobsWithOptions(t *testing.T) {
 	for variant, set := range map[string]JobSettings{
 		"rerun":        {Rerun: true},

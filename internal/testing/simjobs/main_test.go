@@ -26,7 +26,7 @@ func playSeeds(t *testing.T, play func(seed uint64) Result) map[string]int {
 	sums := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		r := play(seed)
-		require.Empty(t, r.Violation, "go test ./internal/testing/simjobs -run '%s$' -sim.first %d", t.Name(), seed)
+		require.Empty(t, r.Violation, "TEST_SIZE=long go test ./internal/testing/simjobs -run '%s$' -sim.first %d", t.Name(), seed)
 		for event, n := range r.Counts {
 			sums[event] += n
 		}

@@ -13,8 +13,6 @@ import (
 
 // [Tickets] finds no violation under faults, and more than a quarter of the tickets are redeemed. In the long form, each
 // listed event must also occur.
-//
-//gotest:compute
 func TestTicketsOfHours(t *testing.T) {
 	set := TicketSettings{Tickets: testmain.Share(t, 150)}
 	counts := playSeeds(t, func(seed uint64) Result { return Tickets(t, seed, set) })

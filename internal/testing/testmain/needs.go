@@ -7,9 +7,6 @@ import (
 	"testing"
 )
 
-// Lacking begins what a test says when it is skipped for want of something that .ci/run installs.
-const Lacking = "not installed: "
-
 // Need ends a test that lacks something, which err names: a server, a tool, a right or a commit.
 // The test is skipped, but fails with CI=true, where a skip would hide that nothing was checked.
 func Need(tb testing.TB, err error) {
@@ -34,7 +31,7 @@ func NeedProgram(tb testing.TB, name string) (path string) {
 }
 
 // lack returns an error whose first line names what is missing, and whose others have the cause.
-func lack(what string, cause error) error { return fmt.Errorf("%s%s\n%w", Lacking, what, cause) }
+func lack(what string, cause error) error { return fmt.Errorf("not installed: %s\n%w", what, cause) }
 
 // NeedRedis ends a test as Need does if there is no redis-server to start.
 func NeedRedis(tb testing.TB) {

@@ -24,55 +24,35 @@ func setFlag(t *testing.T, name, value string) {
 }
 
 func request(t *testing.T, size, short string) *recorder {
-	t.Setenv(SizeVariable, size)
+	t.Setenv(sizeVariable, size)
 	setFlag(t, "test.short", short)
 	return &recorder{TB: t}
 }
 
-func TestLongTestsRunOnRequest(t *testing.T) {
+func TestLongTestsRunOnlyOnRequest(t *testing.T) {
 	for _, c := range []struct {
 		size, short, run, ended string
 		share                   int
+		cases                   []string
 	}{
-		{"", "false", "", "skipped", 10},
-		{"", "false", "TestX", "", 100},
-		{"quick", "false", "TestX", "skipped", 10},
-		{"long", "false", "", "", 100},
-		{"release", "false", "", "", 100},
-		{"soak", "false", "TestX", "", 500},
-		{"long", "true", "TestX", "skipped", 10},
+		{"", "false", "", "skipped", 10, []string{"a"}},
+		{"", "false", "TestX", "skipped", 10, []string{"a"}},
+		{"quick", "false", "TestX", "skipped", 10, []string{"a"}},
+		{"long", "false", "", "", 100, []string{"a", "b"}},
+		{"long", "false", "TestX", "", 100, []string{"a", "b"}},
+		{"long", "true", "TestX", "skipped", 10, []string{"a"}},
 	} {
 		setFlag(t, "test.run", c.run)
 		r := request(t, c.size, c.short)
 		Long(r)
 		require.Equal(t, c.ended, r.ended, c)
 		require.Equal(t, c.share, Share(r, 100), c)
+		require.Equal(t, c.cases, FirstOrAll(r, "a", "b"), c)
 	}
 }
 
-func TestAMistypedSizeFails(t *testing.T) {
-	r := request(t, "lnog", "false")
+func TestAnUnknownSizeFails(t *testing.T) {
+	r := request(t, "release", "false")
 	Short(r)
 	require.Equal(t, "failed", r.ended)
-}
-
-func TestTheGateLeavesCasesToTheReleaseCheck(t *testing.T) {
-	for size, want := range map[string]bool{"quick": false, "long": false, "release": true, "soak": true} {
-		require.Equal(t, want, Release(request(t, size, "false")), size)
-	}
-}
-
-func TestReleaseOnlyRunsInTheReleaseCheckOrByName(t *testing.T) {
-	for _, c := range []struct{ size, short, run, ended string }{
-		{"", "false", "", "skipped"},
-		{"long", "false", "TestX", "skipped"},
-		{"release", "false", "", ""},
-		{"", "false", "TestX", ""},
-		{"", "true", "TestX", "skipped"},
-	} {
-		setFlag(t, "test.run", c.run)
-		r := request(t, c.size, c.short)
-		ReleaseOnly(r)
-		require.Equal(t, c.ended, r.ended, c)
-	}
 }

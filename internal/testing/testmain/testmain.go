@@ -22,7 +22,7 @@ func Run(m *testing.M, options ...goleak.Option) {
 	if !flag.Parsed() {
 		flag.Parse()
 	}
-	if _, err := requestedSize(); err != nil {
+	if _, err := longIsRequested(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
@@ -54,14 +54,14 @@ func catchIgnoredSignals() {
 	}
 }
 
-// Held begins the lines of the log in the output of go test -json, for its reader to hold back.
-const Held = "log: "
+// held begins the lines of the log in the output of go test -json, which tells them from a warning that nobody caught.
+const held = "log: "
 
-// marked puts Held before each line.
+// marked puts held before each line.
 type marked struct{ out io.Writer }
 
 func (m marked) Write(line []byte) (int, error) {
-	if _, err := m.out.Write(append([]byte(Held), line...)); err != nil {
+	if _, err := m.out.Write(append([]byte(held), line...)); err != nil {
 		return 0, err
 	}
 	return len(line), nil

@@ -1,4 +1,4 @@
-package main
+package repo_test
 
 import (
 	"os"
@@ -12,11 +12,11 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests are about the scripts around this program: what they run, and that a failure stops them.
+// These tests are about the scripts in .ci: what they run, and that a failure stops them.
 
 // needNoRun are the targets of make that neither the gate nor the release check has to run.
 var needNoRun = []string{
-	"help", "tools", "image", // check nothing
+	"help", "image", // check nothing
 	"up", "down", "release", // the tests of the manual run them
 	"chaos", "release-check", // only run other targets
 }
@@ -26,7 +26,7 @@ func script(t *testing.T, dir, recipe string, command ...string) (makes []string
 	t.Helper()
 	bin := t.TempDir()
 	testmain.WriteProgram(t, filepath.Join(bin, "make"), "#!/bin/sh\necho \"$*\" >>"+bin+"/calls\n"+recipe+"\n")
-	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "SOAK="}, command...)...)
+	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "NIGHTLY=", "ONLY="}, command...)...)
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
 	calls, _ := os.ReadFile(filepath.Join(bin, "calls"))
@@ -42,13 +42,22 @@ func readFile(t *testing.T, path string) string {
 	return string(text)
 }
 
+func folderWithCI(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, ".ci"), 0o750); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 func TestEveryTargetThatChecksIsRun(t *testing.T) {
-	calls, printed, err := script(t, "../..", "true", ".ci/release-check")
+	calls, printed, err := script(t, ".", "true", "NIGHTLY=1", ".ci/release-check")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, printed)
 	}
-	makefile := readFile(t, "../../Makefile")
-	calls = append(calls, regexp.MustCompile(`(?m)^check make .*`).FindAllString(readFile(t, "../run"), -1)...)
+	makefile := readFile(t, "Makefile")
+	calls = append(calls, regexp.MustCompile(`(?m)^(check|nice .*) make .*`).FindAllString(readFile(t, ".ci/run"), -1)...)
 	calls = append(calls, regexp.MustCompile(`(?m)^lint:[^#]*`).FindString(makefile))
 	covered := append(strings.Fields(strings.Join(calls, " ")), needNoRun...)
 	targets := regexp.MustCompile(`(?m)^([a-z-]+):.*## `).FindAllStringSubmatch(makefile, -1)
@@ -64,18 +73,18 @@ func TestEveryTargetThatChecksIsRun(t *testing.T) {
 
 func TestTheGatePassesOnlyIfItRunsToItsEnd(t *testing.T) {
 	// With these tools, which do nothing, the gate installs, starts and clones nothing.
-	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, ".ci"), 0o750); err != nil {
-		t.Fatal(err)
-	}
-	testmain.WriteProgram(t, filepath.Join(dir, ".ci", "run"), readFile(t, "../run"))
+	dir := folderWithCI(t)
+	testmain.WriteProgram(t, filepath.Join(dir, ".ci", "run"), readFile(t, ".ci/run"))
 	for _, tool := range []string{"apt-get", "docker", "git", "redis-server"} {
 		testmain.WriteProgram(t, filepath.Join(dir, tool), "#!/bin/sh\n")
 	}
 
 	for _, targets := range []string{"", "release-check"} {
-		for recipe, passes := range map[string]bool{"true": true, "false": false, "kill -TERM $PPID": false} {
-			_, printed, err := script(t, dir, recipe, "GOTEST_TIMES=", "sh", "-c", "PATH=$PWD:$PATH exec .ci/run "+targets)
+		for recipe, passes := range map[string]bool{
+			"true": true, "false": false, "kill -TERM $PPID": false,
+			`case "$*" in *lint | release-check) false ;; esac`: false, // only what runs in the background fails
+		} {
+			_, printed, err := script(t, dir, recipe, "sh", "-c", "PATH=$PWD:$PATH exec .ci/run "+targets)
 			if (err == nil) != passes || strings.Contains(printed, "CI passed") != passes {
 				t.Errorf(".ci/run %s, whose make does %q: %v\n%s", targets, recipe, err, printed)
 			}
@@ -84,36 +93,36 @@ func TestTheGatePassesOnlyIfItRunsToItsEnd(t *testing.T) {
 }
 
 func TestAFailedPartFailsTheReleaseCheckAfterTheOthers(t *testing.T) {
-	calls, printed, err := script(t, "../..", `[ "$2" != campaigns ]`, ".ci/release-check", "campaigns", "servers")
+	calls, printed, err := script(t, ".", `[ "$2" != campaigns ]`, ".ci/release-check", "campaigns", "servers")
 	if err == nil || len(calls) != 2 || !strings.Contains(printed, "PARTS='campaigns'") {
 		t.Errorf("%v after %q:\n%s", err, calls, printed)
 	}
 }
 
 func TestAMisspeltPartChecksNothing(t *testing.T) {
-	calls, printed, err := script(t, "../..", "true", ".ci/release-check", "servers", "campaign")
+	calls, printed, err := script(t, ".", "true", ".ci/release-check", "servers", "campaign")
 	if err == nil || len(calls) != 0 || !strings.Contains(printed, "no part campaign") {
 		t.Errorf("%v after %q:\n%s", err, calls, printed)
 	}
 }
 
 func TestACallersSizeDoesNotShrinkTheReleaseCheck(t *testing.T) {
-	_, printed, err := script(t, "../..", `[ -z "$TEST_SIZE" ] && [ "$CI" = true ]`, "TEST_SIZE=quick", "CI=", ".ci/release-check", "campaigns")
+	_, printed, err := script(t, ".", `[ -z "$TEST_SIZE" ] && [ "$CI" = true ]`, "TEST_SIZE=quick", "CI=", ".ci/release-check", "campaigns")
 	if err != nil {
 		t.Errorf("%v\n%s", err, printed)
 	}
 }
 
 // The scheduled workflow gives each run its own seeds. An argument of make would override them.
-func TestASoakPlaysTheCallersSeeds(t *testing.T) {
-	calls, printed, err := script(t, "../..", `[ "$FIRSTSEED" = 70000 ]`, "SOAK=1", "FIRSTSEED=70000", ".ci/release-check", "interleavings")
+func TestANightlyCheckPlaysTheCallersSeeds(t *testing.T) {
+	calls, printed, err := script(t, ".", `[ "$FIRSTSEED" = 70000 ]`, "NIGHTLY=1", "FIRSTSEED=70000", ".ci/release-check", "interleavings")
 	if err != nil || len(calls) != 1 || strings.Contains(calls[0], "FIRSTSEED") {
 		t.Errorf("%v after %q:\n%s", err, calls, printed)
 	}
 }
 
 func TestOnlyWhatPassedTheReleaseCheckIsTagged(t *testing.T) {
-	tag, err := filepath.Abs("../tag")
+	tag, err := filepath.Abs(".ci/tag")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,8 +132,12 @@ func TestOnlyWhatPassedTheReleaseCheckIsTagged(t *testing.T) {
 		"echo edit >>file":         "nothing was tagged\n",
 		commit:                     "nothing was tagged\n",
 	} {
-		calls, printed, err := script(t, t.TempDir(), recipe, "sh", "-c", "git init -q && touch file && git add file && "+commit+` && exec "$0" v1.2.3`, tag)
-		if err == nil || !strings.HasSuffix(printed, says) || !slices.Equal(calls, []string{"release-check\n"}) {
+		dir := folderWithCI(t)
+		testmain.WriteProgram(t, filepath.Join(dir, ".ci", "run"), "#!/bin/sh\necho the gate\n")
+
+		calls, printed, err := script(t, dir, recipe, "sh", "-c", "git init -q && touch file && git add file && "+commit+` && exec "$0" v1.2.3`, tag)
+		ranBoth := strings.HasPrefix(printed, "the gate\n") && slices.Equal(calls, []string{"release-check\n"})
+		if err == nil || !strings.HasSuffix(printed, says) || !ranBoth {
 			t.Errorf("%s: %v after %q:\n%s", recipe, err, calls, printed)
 		}
 	}
