@@ -109,6 +109,23 @@ func beforeReaders(r rollOut, reader, writer string) {
 	require.Equal(r.t, "ok", late.answer())
 }
 
+// byAsking requires that a holder hears of a request, and that the asking caller goes before an earlier plain waiter.
+func byAsking(r rollOut, holder, asker string) {
+	h, held := r.start(holder)
+	earlier, _ := r.start(holder)
+	c, kind := r.start(asker)
+	h.acquire(held)
+	earlier.send("acquire", held, "wait")
+	r.awaitKey("redlock:q:lock:" + r.name)
+
+	c.send("acquire", kind, "wait")
+	h.gets("ok", "release-when-asked")
+	require.Equal(r.t, "ok", c.answer())
+
+	c.gets("ok", "release")
+	require.Equal(r.t, "ok", earlier.answer())
+}
+
 var waitingStories = []struct {
 	title          string
 	play           func(r rollOut, others, waiter string)
@@ -125,6 +142,8 @@ var waitingStories = []struct {
 	{"under demand of", underDemand, "released plain", "present multi-lock"},
 	{"under demand of", underDemand, "released semaphore", "present semaphore"},
 	{"under demand of", underDemand, "released reader", "present writer"},
+	{"asks", byAsking, "released plain", "present asking"},
+	{"asks", byAsking, "present plain", "released asking"},
 	{"after", afterRelease, "released plain", "present plain"},
 	{"after", afterRelease, "released plain", "present reader"},
 	{"after", afterRelease, "released plain", "present multi-lock"},

@@ -30,6 +30,7 @@ var options = map[string]redlock.LockOption{
 	"short-ttl":   redlock.WithTTL(2 * time.Second),
 	"long-ttl":    redlock.WithTTL(10 * time.Minute),
 	"fair":        redlock.WithFair(),
+	"asking":      redlock.WithAsking(),
 	"fencing":     redlock.WithFencing(),
 	"wait":        redlock.WithWait(30 * time.Second),
 }
@@ -97,6 +98,9 @@ func (c *client) do(ctx context.Context, verb, name string, args []string) (resu
 	case "unmark":
 		return "", lease.Unmark(ctx)
 	case "release":
+		return "", lease.Release(ctx)
+	case "release-when-asked":
+		<-lease.Wanted()
 		return "", lease.Release(ctx)
 	case "turn":
 		return "", c.turn(ctx, name, args)
