@@ -54,7 +54,6 @@ export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=fal
 
 # These targets build with the race detector throughout. The tests build their own programs with TEST_BUILDFLAGS.
 race test-newest flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
-race test-newest: export GOFLAGS := $(shell go env GOFLAGS) $(RACEFLAGS)
 
 # The compiler and the simulations are faster if the collector runs less often.
 export GOGC ?= 400
@@ -111,8 +110,8 @@ test: redis $(GOTESTSUM) ## the quick tests of the root module, with real server
 .PHONY: race
 race: PACKAGES = $$(go list -find ./... | sed 's|^github.com/redlock-go/redlock|.|' | grep -Ex '(\./)?($(LIBRARY))')
 race: cc redis $(GOTESTSUM) ## the quick tests of the library with the race detector (PACKAGES=./... takes all)
-	@go list -export -test -deps $(PACKAGES) >/dev/null # first, since the compiler would starve a test with a deadline
-	$(call report,env TEST_SIZE=quick go test -json $(GOTEST) $(PACKAGES))
+	@go list $(RACEFLAGS) -export -test -deps $(PACKAGES) >/dev/null # first, since the compiler would starve a test with a deadline
+	$(call report,env TEST_SIZE=quick go test -json $(RACEFLAGS) $(GOTEST) $(PACKAGES))
 
 .PHONY: test-compute
 test-compute: RACED = ^$$
@@ -124,13 +123,13 @@ test-long: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of 
 	$(call part,long,2)
 
 # test/interop requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults.
-newest = go -C test/interop test -json -tags newest $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
+newest = go -C test/interop test -json -tags newest $(RACEFLAGS) $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
 
 .PHONY: test-newest
 test-newest: export TEST_SIZE = long
 test-newest: cc redis $(GOTESTSUM) ## the root module's tests that depend on go-redis or client_golang, with their newest versions
 	$(call report,bash -c "status=0; \
-		$(call newest,/ /fence/fenceredis /internal/core/config /internal/core/redisconn /plugs/httplock/redisanswers /promredlock) || status=1; \
+		$(call newest,/. /fence/fenceredis /internal/core/config /internal/core/redisconn /plugs/httplock/redisanswers /promredlock) || status=1; \
 		$(call newest,/redsync) -run 'Pool|Client|Cluster' || status=1; \
 		$(call newest,/test/nodes) -run 'Universal|FailoverClient|ClusterClient|NewClient|SharedClient|ClientOptions|ClientReads|NewConnections|TLSWith|LifeCycle' || status=1; \
 		exit \$$status")
@@ -227,9 +226,8 @@ actionlint: $(ACTIONLINT)
 .PHONY: tools
 tools: $(GOTESTSUM) $(GOLANGCI) $(ACTIONLINT) ## install gotestsum, golangci-lint and actionlint into ./bin
 
-# Building the tools takes longer than running them. The standard library stays as a plain go build has it, whatever
-# flags the target that needs a tool has.
-install = GOFLAGS= GOBIN=$(CURDIR)/bin go install '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w $(1)@$(2) && mv bin/$(notdir $(1)) $@
+# Building the tools takes longer than running them. The standard library stays as a plain go build has it.
+install = GOBIN=$(CURDIR)/bin go install '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w $(1)@$(2) && mv bin/$(notdir $(1)) $@
 
 $(GOTESTSUM):
 	$(call install,gotest.tools/gotestsum,$(GOTESTSUM_VERSION))
