@@ -43,21 +43,28 @@ export GORACE ?= atexit_sleep_ms=0
 LIBRARY := \.|(election|fence|internal/core|internal/memnode|plugs|promredlock|redlocktest|redsync)(/.*)?|internal/cli/supervise|test/lock
 export RACED := ^($(LIBRARY)|test/(nodes|guards)|($(subst $() ,|,$(NESTED)))(/.*)?)$$
 
-# Half of a first run is the compiler. Builds with the race detector share nothing with a plain go build, so they can do
-# without debug information and without inlining in other people's modules. Big modules that the tests hardly run are not
-# optimized. SQLite is translated C, with memory of its own that the race detector does not watch.
+# Half of a first run is the compiler. It needs half the time without debug information, inlining and threads of its own.
+# What the simulations spend their time in keeps its inlining, and the standard library stays as a plain go build has it.
+# Big modules that the tests hardly run are not optimized. SQLite is translated C, with memory of its own that the race
+# detector does not watch.
+HOT   := github.com/yuin/gopher-lua $(addprefix github.com/redlock-go/redlock,/internal/core/... /internal/memnode /internal/testing/...) github.com/redlock-go/redlock
 BULKY := go.etcd.io go.uber.org/zap go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
-export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcflags=github.com/redlock-go/...=-dwarf=false \
-	$(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') '-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
+lean = '-gcflags=$(1)=-c=1 -dwarf=false $(2)'
+LEAN := $(call lean,all,-l) -gcflags=std= $(foreach p,$(HOT),$(call lean,$(p))) \
+	$(foreach m,$(BULKY),$(call lean,$(m)/...,-l -N)) $(call lean,modernc.org/sqlite/lib,-l -N -race=false)
 
-# These targets build with the race detector throughout. The tests build their own programs with TEST_BUILDFLAGS.
-race test-newest flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
+# In GOFLAGS, the flags also reach the linters and the programs that tests build, so that all share what is compiled.
+USERFLAGS := $(shell go env GOFLAGS)
+export GOFLAGS = $(USERFLAGS) $(LEAN)
 
 # The compiler and the simulations are faster if the collector runs less often.
 export GOGC ?= 400
+
+# These measure or ship the program, so they build it as a user does.
 bench bench-network bench-sale bench-crash bench-fleet demo release: GOGC = 100
+bench bench-network bench-sale bench-crash bench-fleet demo release: LEAN =
 
 # Real servers answer in real time, so results are never taken from Go's cache. Most tests wait, so two run on each core.
 CORES  := $(shell getconf _NPROCESSORS_ONLN)
@@ -110,8 +117,8 @@ test: redis $(GOTESTSUM) ## the quick tests of the root module, with real server
 .PHONY: race
 race: PACKAGES = $$(go list -find ./... | sed 's|^github.com/redlock-go/redlock|.|' | grep -Ex '(\./)?($(LIBRARY))')
 race: cc redis $(GOTESTSUM) ## the quick tests of the library with the race detector (PACKAGES=./... takes all)
-	@go list $(RACEFLAGS) -export -test -deps $(PACKAGES) >/dev/null # first, since the compiler would starve a test with a deadline
-	$(call report,env TEST_SIZE=quick go test -json $(RACEFLAGS) $(GOTEST) $(PACKAGES))
+	@go list -race -export -test -deps $(PACKAGES) >/dev/null # first, since the compiler would starve a test with a deadline
+	$(call report,env TEST_SIZE=quick go test -json -race $(GOTEST) $(PACKAGES))
 
 .PHONY: test-compute
 test-compute: RACED = ^$$
@@ -123,7 +130,7 @@ test-long: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of 
 	$(call part,long,2)
 
 # test/interop requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults.
-newest = go -C test/interop test -json -tags newest $(RACEFLAGS) $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
+newest = go -C test/interop test -json -tags newest -race $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
 
 .PHONY: test-newest
 test-newest: export TEST_SIZE = long
@@ -215,7 +222,7 @@ golangci: cc $(GOLANGCI)
 	(cd .ci/release && $(GOLANGCI) run) || status=1; \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
 	go work init $(abspath $(MODULES)); \
-	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
+	GOFLAGS="$$GOFLAGS -race" $(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
 	exit $$status
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
@@ -226,8 +233,7 @@ actionlint: $(ACTIONLINT)
 .PHONY: tools
 tools: $(GOTESTSUM) $(GOLANGCI) $(ACTIONLINT) ## install gotestsum, golangci-lint and actionlint into ./bin
 
-# Building the tools takes longer than running them. The standard library stays as a plain go build has it.
-install = GOBIN=$(CURDIR)/bin go install '-gcflags=all=-dwarf=false -l' -gcflags=std= -ldflags=-w $(1)@$(2) && mv bin/$(notdir $(1)) $@
+install = GOBIN=$(CURDIR)/bin go install -ldflags=-w $(1)@$(2) && mv bin/$(notdir $(1)) $@
 
 $(GOTESTSUM):
 	$(call install,gotest.tools/gotestsum,$(GOTESTSUM_VERSION))

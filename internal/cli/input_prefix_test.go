@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // prefixedFleet has variable as its REDLOCK_PREFIX, and seals for the prefixes in sealed.
@@ -98,6 +99,7 @@ func TestADoubtfulPrefixStopsNoCommandThatIgnoresIt(t *testing.T) {
 
 // The advice is typed into a shell, with the variable still set.
 func TestTheAdviceForADoubtfulPrefixReachesItsLocks(t *testing.T) {
+	testmain.Long(t)
 	t.Parallel()
 	f := prefixedFleet(t, "", doubtfulPrefixes...)
 

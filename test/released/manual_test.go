@@ -26,6 +26,7 @@ const (
 )
 
 func TestManual_Calls(t *testing.T) {
+	testmain.Long(t)
 	watchSources(t)
 	goCommand(t, ".", "test", "-vet=off", "-count=1", "-skip=^TestScene", "./"+testdata.path(manualPackage))
 }

@@ -72,6 +72,7 @@ func TestEveryTargetThatChecksIsRun(t *testing.T) {
 }
 
 func TestTheGatePassesOnlyIfItRunsToItsEnd(t *testing.T) {
+	testmain.Long(t)
 	// With these tools, which do nothing, the gate installs, starts and clones nothing.
 	dir := folderWithCI(t)
 	testmain.WriteProgram(t, filepath.Join(dir, ".ci", "run"), readFile(t, ".ci/run"))
