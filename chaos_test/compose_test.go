@@ -120,7 +120,7 @@ func distinct(all []string) bool {
 // TestComposeUp starts the profiles that REDLOCK_TEST_COMPOSE names, takes a lock,
 // kills a master and takes the lock again:
 //
-//	REDLOCK_TEST_COMPOSE="masters sentinels cluster" go -C chaos_test test -run TestComposeUp .
+//	TEST_SIZE=long REDLOCK_TEST_COMPOSE="masters sentinels cluster" go -C chaos_test test -run TestComposeUp .
 func TestComposeUp(t *testing.T) {
 	testmain.Long(t)
 	victims := map[string]string{"masters": "redis1", "sentinels": "group1-redis1", "cluster": "cluster-redis1"}

@@ -67,17 +67,21 @@ func (a *app) resolve(ctx *kong.Context, path *kong.Path, flag *kong.Flag) (any,
 	if command := ctx.Selected(); command != nil && command.Tag.Has("variable") && command.Tag.Get("variable") != flag.Name {
 		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
-	if flag.Name == config.Prefix && a.hasOwnPrefix(ctx) {
+	if flag.Name == config.Prefix && a.ignoresPrefix(ctx) {
 		return nil, nil //nolint:nilnil // as above
 	}
 	return a.env.Resolve(ctx, path, flag)
 }
 
-// hasOwnPrefix reports whether the command chooses the prefix itself, so that a doubtful variable is no reason to refuse it.
-func (a *app) hasOwnPrefix(ctx *kong.Context) bool {
+// ignoresPrefix reports whether the command needs no prefix of the user, so that a doubtful variable is no reason to refuse it.
+func (a *app) ignoresPrefix(ctx *kong.Context) bool {
 	switch ctx.Command() {
 	case "demo":
 		return true
+	case "acl":
+		return given(ctx)["sentinel"]
+	case "bench":
+		return given(ctx)["self-hosted"]
 	case "chaos": // only a user's program on self-hosted servers gets the user's prefix
 		return len(a.command) == 0 || given(ctx)["nodes"]
 	}

@@ -83,7 +83,7 @@ func TestADoubtfulPrefixIsRefusedByEveryCommandThatUsesIt(t *testing.T) {
 
 func TestADoubtfulPrefixStopsNoCommandThatIgnoresIt(t *testing.T) {
 	t.Parallel()
-	for _, line := range []string{"version", "help", "man", "completion bash", "demo", "chaos", "chaos --judge log", "chaos --nodes h -- PROGRAM"} {
+	for _, line := range []string{"version", "help", "man", "completion bash", "demo", "acl --sentinel", "bench --self-hosted 1", "chaos", "chaos --judge log", "chaos --nodes h -- PROGRAM"} {
 		t.Run(line, func(t *testing.T) {
 			a := &app{env: environment{"REDLOCK_PREFIX": ""}, flags: &grammar{}}
 			args, command, _ := strings.Cut(line, " -- ")
@@ -125,6 +125,20 @@ func TestNoFlagIsAdvisedForAnInvalidPrefix(t *testing.T) {
 		r := call(t, []string{"REDLOCK_PREFIX=" + prefix}, "acl")
 		requireUsageError(t, r, "correct the variable")
 		require.NotContains(t, r.err, "--prefix")
+	}
+}
+
+func TestARefusedPrefixShowsNoSecret(t *testing.T) {
+	t.Setenv("REDLOCK_NODES", "127.0.0.1:1")
+	for _, prefix := range []string{"a:REDLOCK_PASSWORD=s3cret", "a:\nDB_TOKEN=s3cret", `"redis://:s3cret@h"`} {
+		r := call(t, []string{"REDLOCK_PREFIX=" + prefix}, "acl")
+		requireUsageError(t, r, "correct the variable")
+		require.NotContains(t, r.err, "s3cret")
+
+		t.Setenv("REDLOCK_PREFIX", prefix)
+		_, err := redlock.FromEnv()
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.NotContains(t, err.Error(), "s3cret")
 	}
 }
 

@@ -220,6 +220,11 @@ func TestAPasswordFileIsReadAsItIsSaved(t *testing.T) {
 		_, err := config.Of([]string{config.NodePassword + config.InFile + "=" + file}).Password(config.NodePassword)
 		require.ErrorContains(t, err, "is not text")
 	}
+
+	require.NoError(t, os.WriteFile(file, []byte("p\ufffdw"), 0o600))
+	got, err := config.Of([]string{config.NodePassword + config.InFile + "=" + file}).Password(config.NodePassword)
+	require.NoError(t, err)
+	require.Equal(t, "p\ufffdw", got, "in UTF-8 it is a character like any other")
 }
 
 func TestHasPassword(t *testing.T) {

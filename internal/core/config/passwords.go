@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
@@ -77,7 +78,8 @@ func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name
 func parsePassword(texts [][]byte) (string, error) {
 	// UTF-16 leaves zeros if it has no byte order mark, and U+FFFD if it is partly written.
 	text := string(Decode(texts[0]))
-	if strings.Contains(text, "\x00") || strings.Contains(text, "\ufffd") {
+	isTorn := strings.Contains(text, "\ufffd") && !utf8.Valid(texts[0])
+	if isTorn || strings.Contains(text, "\x00") {
 		return "", errors.New("is not text; save the password alone, as UTF-8")
 	}
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil

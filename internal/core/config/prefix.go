@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -38,13 +39,28 @@ func (e *PrefixError) Error() string {
 	if e.Value == "" {
 		return fmt.Sprintf("is set but empty, %s; unset the variable for the default prefix %q", risk, DefaultPrefix)
 	}
-	return fmt.Sprintf("%q has %s, %s; correct the variable, or unset it for the default prefix %q", e.Value, e.Has, risk, DefaultPrefix)
+
+	shown := strconv.Quote(e.Value)
+	if e.mayHaveSecret() {
+		shown = "its value"
+	}
+	return fmt.Sprintf("%s has %s, %s; correct the variable, or unset it for the default prefix %q", shown, e.Has, risk, DefaultPrefix)
 }
+
+// mayHaveSecret reports whether the value must not be printed. An env file that has lost a line break or a quote puts the
+// next variable into it.
+func (e *PrefixError) mayHaveSecret() bool {
+	return assignment.MatchString(e.Value) || HasPassword(e.Value)
+}
+
+var assignment = regexp.MustCompile(`\w=`)
 
 // WithAdvice returns e with the advice to give option, the flag or the Go option that sets Value as the prefix.
 func (e *PrefixError) WithAdvice(option string) error {
 	switch {
 	case !IsValidPrefix(e.Value): // the option would refuse it too
+		return e
+	case e.mayHaveSecret():
 		return e
 	case e.Value == "":
 		return fmt.Errorf("%w, or if the other clients use no prefix, give %s", e, option)
