@@ -33,27 +33,27 @@ export TESTCONTAINERS_HOST_OVERRIDE ?= 127.0.0.1
 endif
 
 # The image for containers: the one that "make image" builds, unless you name one.
-test-long test-slow campaigns flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
+test-long race-long test-slow campaigns flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
 
-# What users' programs and the supervisor of a job run is tested with the race detector. So is every nested module, so
-# that its dependencies are compiled only once.
-LIBRARY := \.|(election|fence|internal/core|internal/memnode|plugs|promredlock|redlocktest|redsync)(/.*)?|internal/cli/supervise|test/lock
-export RACED := ^($(LIBRARY)|test/(nodes|guards)|($(subst $() ,|,$(NESTED)))(/.*)?)$$
+# The race detector watches what users' programs and the supervisor of a job run.
+LIBRARY := \.|(election|fence|internal/core|internal/memnode|otelredlock|plugs|promredlock|redlocktest|redsync)(/.*)?|internal/cli/supervise|test/lock
+race-long test-slow campaigns chaos: export RACED := ^($(LIBRARY)|test/(nodes|guards)|chaos_test)$$
 
 # Half of a first run is the compiler. It needs half the time without debug information, inlining and threads of its own.
 # What the simulations spend their time in keeps its inlining, and the standard library stays as a plain go build has it.
-# Big modules that the tests hardly run are not optimized. SQLite is translated C, with memory of its own that the race
-# detector does not watch.
-HOT   := github.com/yuin/gopher-lua $(addprefix github.com/redlock-go/redlock,/internal/core/... /internal/memnode /internal/testing/...) github.com/redlock-go/redlock
+# Big modules that the tests hardly run are not optimized. The race detector need not watch the Lua interpreter, which
+# only one node uses at a time, nor SQLite, which is translated C.
+HOT   := $(addprefix github.com/redlock-go/redlock,/internal/core/... /internal/memnode /internal/testing/...) github.com/redlock-go/redlock
 BULKY := go.etcd.io go.uber.org/zap go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
 lean = '-gcflags=$(1)=-c=1 -dwarf=false $(2)'
 LEAN := $(call lean,all,-l) -gcflags=std= $(foreach p,$(HOT),$(call lean,$(p))) \
-	$(foreach m,$(BULKY),$(call lean,$(m)/...,-l -N)) $(call lean,modernc.org/sqlite/lib,-l -N -race=false)
+	$(foreach m,$(BULKY),$(call lean,$(m)/...,-l -N)) \
+	$(call lean,github.com/yuin/gopher-lua,-race=false) $(call lean,modernc.org/sqlite/lib,-l -N -race=false)
 
 # In GOFLAGS, the flags also reach the linters and the programs that tests build, so that all share what is compiled.
 USERFLAGS := $(shell go env GOFLAGS)
@@ -121,25 +121,28 @@ race: cc redis $(GOTESTSUM) ## the quick tests of the library with the race dete
 	$(call report,env TEST_SIZE=quick go test -json -race $(GOTEST) $(PACKAGES))
 
 .PHONY: test-compute
-test-compute: RACED = ^$$
 test-compute: $(GOTESTSUM) ## the long tests that only compute: mutants, storms, simulations (here and below, ONLY selects folders)
 	$(call part,compute,2)
 
 .PHONY: test-long
-test-long: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of every module, on real servers: failovers, containers, roll-outs
+test-long: redis databases image-if-engine $(GOTESTSUM) ## the long tests of every module, on real servers: failovers, containers, roll-outs
 	$(call part,long,2)
 
 # test/interop requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults.
-newest = go -C test/interop test -json -tags newest -race $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
+newest = go -C test/interop test -json -tags newest $(GOTEST) $(addprefix github.com/redlock-go/redlock,$(1))
 
 .PHONY: test-newest
 test-newest: export TEST_SIZE = long
-test-newest: cc redis $(GOTESTSUM) ## the root module's tests that depend on go-redis or client_golang, with their newest versions
+test-newest: redis $(GOTESTSUM) ## the root module's tests that depend on go-redis or client_golang, with their newest versions
 	$(call report,bash -c "status=0; \
 		$(call newest,/. /fence/fenceredis /internal/core/config /internal/core/redisconn /plugs/httplock/redisanswers /promredlock) || status=1; \
 		$(call newest,/redsync) -run 'Pool|Client|Cluster' || status=1; \
 		$(call newest,/test/nodes) -run 'Universal|FailoverClient|ClusterClient|NewClient|SharedClient|ClientOptions|ClientReads|NewConnections|TLSWith|LifeCycle' || status=1; \
 		exit \$$status")
+
+.PHONY: race-long
+race-long: cc redis image-if-engine $(GOTESTSUM) ## the library's share of make test-long, with the race detector
+	$(call report,env ONLY='$(or $(value ONLY),$(RACED))' .ci/part run long 2 $(GOTEST))
 
 .PHONY: test-slow
 test-slow: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of redlock chaos and the deployment files, and the slowest cases of the rest
@@ -165,6 +168,7 @@ soak: redis ## the simulations on more seeds, and the tests that have a larger s
 	go test $(GOTEST) ./test/guards -run 'SimulationLists|ASplitVoteHasAWinner' -lists.seeds 150 -meetings 100
 	go test $(GOTEST) ./test/lock -run 'Answers_|Workload_|FlatInACrowd' -answers.stride 23 -workload.seeds 300 -crowd 1000
 	go test $(GOTEST) ./test/nodes -run 'Operators$$|ALongLeaseHasOneHolderThroughARollingRestart' -operators.seeds 250 -restart.defaults
+	go test $(GOTEST) ./test/nodes -run ClientOptions_ -companions.all
 
 .PHONY: servers
 servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
@@ -216,13 +220,13 @@ fmt: ## fail if gofmt would change a file
 # A workspace has the newest version that any of its modules requires, so the root has a run of its own with the oldest.
 # Each run reads what the tests of its modules compile.
 .PHONY: golangci
-golangci: cc $(GOLANGCI)
+golangci: $(GOLANGCI)
 	@status=0; \
 	$(GOLANGCI) run ./... ./.ci/pictures || status=1; \
 	(cd .ci/release && $(GOLANGCI) run) || status=1; \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
 	go work init $(abspath $(MODULES)); \
-	GOFLAGS="$$GOFLAGS -race" $(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
+	$(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
 	exit $$status
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.

@@ -197,7 +197,7 @@ func wrap(lead, text string, width int) (lines []string) {
 	indent := textWidth(lead)
 	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {
 		// One character may be wider than the room. The line still takes it, or the text would never end.
-		first, _, _, _ := uniseg.FirstGraphemeClusterInString(text, -1) //nolint:dogsled // only the character is needed
+		first, _, _, _ := uniseg.FirstGraphemeClusterInString(text, -1)
 		end := max(fitting(characters(text), width-indent), len(first))
 		if end < len(text) {
 			// The character that does not fit may itself be the space. An index is 0 if nothing was found.

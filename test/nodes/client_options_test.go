@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"reflect"
 	"slices"
@@ -111,8 +112,13 @@ type companions struct {
 	Routing        bool
 }
 
-// allCompanions returns every combination of a database, a user and routing.
+var everyCompanion = flag.Bool("companions.all", false, "try each option of go-redis with every combination of a database, a user and routing")
+
+// allCompanions returns each pair of a database, a user and routing, or with -companions.all every combination.
 func allCompanions() (all []companions) {
+	if !*everyCompanion {
+		return []companions{{}, {2, appUser, appPassword, true}, {2, openUser, "", false}, {0, openUser, "", true}}
+	}
 	for _, db := range []int{0, 2} {
 		for _, routing := range []bool{false, true} {
 			all = append(all, companions{db, "", "", routing}, companions{db, appUser, appPassword, routing}, companions{db, openUser, "", routing})

@@ -53,9 +53,10 @@ func TestParts_HaveOnceEachTestThatMakeTestLeavesOut(t *testing.T) {
 }
 
 func TestParts_FailForAFailedTestOrForNone(t *testing.T) {
+	testmain.Long(t)
 	dir := smallProject(t, nil)
 	for only, says := range map[string]string{"nested": "--- FAIL: TestQuick", "misspelt": "nothing was tested"} {
-		_, printed, err := script(t, dir, "", "ONLY="+only, "RACED=^$", ".ci/part", "run", "long", "1", "-vet=off")
+		_, printed, err := script(t, dir, "", "ONLY="+only, ".ci/part", "run", "long", "1", "-vet=off")
 		require.Error(t, err, printed)
 		require.Contains(t, printed, says)
 	}
