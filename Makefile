@@ -148,6 +148,10 @@ race-long: cc redis image-if-engine $(GOTESTSUM) ## the library's share of make 
 test-slow: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of redlock chaos and the deployment files, and the slowest cases of the rest
 	$(call part,slow,2)
 
+.PHONY: test-fleets
+test-fleets: $(GOTESTSUM) ## simulations of hundreds of processes on servers that get slower with their load
+	$(call part,fleets,1)
+
 .PHONY: campaigns
 campaigns: cc redis image-if-engine $(GOTESTSUM) ## minutes of faults on real servers, one folder at a time
 	$(call part,campaigns,1)
