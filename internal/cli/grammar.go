@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -79,7 +80,7 @@ func (a *app) ignoresPrefix(ctx *kong.Context) bool {
 	case "demo":
 		return true
 	case "acl":
-		return given(ctx)["sentinel"]
+		return slices.ContainsFunc(ctx.Flags(), func(f *kong.Flag) bool { return f.Name == "sentinel" && ctx.FlagValue(f) == true })
 	case "bench":
 		return given(ctx)["self-hosted"]
 	case "chaos": // only a user's program on self-hosted servers gets the user's prefix

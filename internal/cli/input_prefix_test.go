@@ -69,7 +69,8 @@ func TestADoubtfulPrefixIsRefusedByEveryCommandThatUsesIt(t *testing.T) {
 		env := append(slices.Clone(f.env), "REDLOCK_PREFIX="+prefix)
 		for _, line := range []string{
 			"run job -- true", "elect job -- true", "inspect job", "ls", "history job", "top --count=1", "break job --token=t --yes", "reset job --yes",
-			"init", "init --retire " + node, "reconfigure --from " + node + " --to " + node, "check", "check --seal", "acl", "bench --nodes " + node, "chaos -- true",
+			"init", "init --retire " + node, "reconfigure --from " + node + " --to " + node, "check", "check --seal", "bench --nodes " + node, "chaos -- true",
+			"acl", "acl --sentinel=false",
 		} {
 			r := call(t, env, strings.Fields(line)...)
 			require.Equal(t, exitUsage, r.code, "%s: %s", line, r.err)
