@@ -114,7 +114,7 @@ type companions struct {
 
 var everyCompanion = flag.Bool("companions.all", false, "try each option of go-redis with every combination of a database, a user and routing")
 
-// allCompanions returns each pair of a database, a user and routing, or with -companions.all every combination.
+// allCompanions returns four combinations of a database, a user and routing, or with -companions.all every one.
 func allCompanions() (all []companions) {
 	if !*everyCompanion {
 		return []companions{{}, {2, appUser, appPassword, true}, {2, openUser, "", false}, {0, openUser, "", true}}
@@ -186,7 +186,7 @@ func handOvers(client redis.UniversalClient, o goRedisOptions) []handOver {
 // manual says. Where the application cannot connect, the lock cannot either.
 func TestClientOptions_LeadTheLockWhereTheApplicationGoes(t *testing.T) {
 	testmain.Long(t)
-	if runApart(t) {
+	if runApart(t, fmt.Sprintf("-companions.all=%t", *everyCompanion)) {
 		return
 	}
 	stage := newClientStage(t)

@@ -26,14 +26,14 @@ import (
 
 const leakyEnv = "TEST_LEAKS_GOROUTINES"
 
-// runApart runs the test in a process of its own, and returns false in that process. go-redis never ends the connection
-// to a sentinel of a client with read routing, nor of one that dials after its Close.
-func runApart(t *testing.T) bool {
+// runApart runs the test in a process of its own, with these flags, and returns false in that process. go-redis never ends
+// the connection to a sentinel of a client with read routing, nor of one that dials after its Close.
+func runApart(t *testing.T, flags ...string) bool {
 	if os.Getenv(leakyEnv) != "" {
 		return false
 	}
 	testmain.NeedRedis(t)
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], append(flags, "-test.v", "-test.run=^"+t.Name()+"$")...)
 	cmd.Env = append(os.Environ(), leakyEnv+"=1")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
