@@ -66,6 +66,9 @@ export GOGC ?= 400
 bench bench-network bench-sale bench-crash bench-fleet demo release: GOGC = 100
 bench bench-network bench-sale bench-crash bench-fleet demo release: LEAN =
 
+# Each part runs a make of its own, which would take our flags for the user's.
+release-check: LEAN =
+
 # Real servers answer in real time, so results are never taken from Go's cache. Most tests wait, so two run on each core.
 CORES  := $(shell getconf _NPROCESSORS_ONLN)
 GOTEST  = -count=1 -vet=off -timeout=1h -parallel=$$((2 * $(CORES))) $(TESTFLAGS)
@@ -142,7 +145,7 @@ test-newest: redis $(GOTESTSUM) ## the root module's tests that depend on go-red
 
 .PHONY: race-long
 race-long: cc redis image-if-engine $(GOTESTSUM) ## the library's share of make test-long, with the race detector
-	$(call report,env ONLY='$(or $(value ONLY),$(RACED))' .ci/part run long 2 $(GOTEST))
+	$(call report,env ONLY='$(or $(value ONLY),$(RACED))' RACED=. .ci/part run long 2 $(GOTEST))
 
 .PHONY: test-slow
 test-slow: cc redis databases image-if-engine $(GOTESTSUM) ## the long tests of redlock chaos and the deployment files, and the slowest cases of the rest
