@@ -66,7 +66,7 @@ export GOGC ?= 400
 bench bench-network bench-sale bench-crash bench-fleet demo release: GOGC = 100
 bench bench-network bench-sale bench-crash bench-fleet demo release: LEAN =
 
-# Each part runs a make of its own, which would take our flags for the user's.
+# Each part runs its own make. That would inherit LEAN through GOFLAGS, and use it for the benchmarks and the demo too.
 release-check: LEAN =
 
 # Real servers answer in real time, so results are never taken from Go's cache. Most tests wait, so two run on each core.

@@ -79,7 +79,7 @@ func (a *app) ignoresPrefix(ctx *kong.Context) bool {
 	switch ctx.Command() {
 	case "demo":
 		return true
-	case "acl":
+	case "acl": // the rules of a sentinel name no keys; the value counts, since --sentinel=false asks for those of a server
 		return slices.ContainsFunc(ctx.Flags(), func(f *kong.Flag) bool { return f.Name == "sentinel" && ctx.FlagValue(f) == true })
 	case "bench":
 		return given(ctx)["self-hosted"]
