@@ -9,27 +9,37 @@ var (
 	stray         = strings.Fields("STRAYS=1")
 	quorumOfOne   = strings.Fields("STRAYS=1 QUORUM=1 SETTING=1")
 	groupBack     = strings.Fields("ROUTE=10 OVERLAP=0")
-	endpointCut   = strings.Fields("KIND=ENDPOINT CUT=WITH_REPLICA SETTING=1")
-	endpointProxy = strings.Fields("KIND=ENDPOINT SETTING=1")
-	plainProxy    = strings.Fields("KIND=UNDECLARED SETTING=1")
-	plainBack     = strings.Fields("KIND=UNDECLARED ROUTE=10")
-	plain         = strings.Fields("KIND=UNDECLARED") // a part of plainBack
+	plain         = strings.Fields("KIND=ADDRESS") // a part of plainBack
+	plainBack     = strings.Fields("KIND=ADDRESS ROUTE=10")
+	plainCut      = strings.Fields("KIND=ADDRESS CUT=WITH_REPLICA SETTING=1")
+	plainEmpty    = strings.Fields("KIND=ADDRESS EMPTY=1 CONFIRM=3 MARGIN=1") // a tick is 2 s
+	endpoint      = strings.Fields("KIND=ADDRESS ENDPOINT=1")                 // a part of endpointBack
+	endpointBack  = narrowed(endpoint, "ROUTE=10")
+	endpointCut   = narrowed(plainCut, "ENDPOINT=1")
+	endpointProxy = narrowed(endpoint, "SETTING=1")
+	endpointEmpty = narrowed(endpoint, "EMPTY=1")
 )
 
 var confirmChecks = []check{
 	{model: "confirm", scope: "Sentinel: a stray sentinel", defines: stray},
 	{model: "confirm", scope: "Sentinel: the same, quorum 1, min-replicas", defines: quorumOfOne},
-	{model: "confirm", scope: "endpoint: cut off with a replica", defines: endpointCut},
-	{model: "confirm", scope: "endpoint: masters refuse writes", defines: endpointProxy},
-	{model: "confirm", scope: "undeclared: masters refuse writes", defines: plainProxy},
-	{model: "confirm", scope: "undeclared: 0, 1, 0", defines: plainBack},
-	{model: "confirm", scope: "undeclared: batches are delayed", defines: narrowed(plain, "DELAYS=1")},
+	{model: "confirm", scope: "address: 0, 1, 0", defines: plainBack},
+	{model: "confirm", scope: "address: cut off with a replica", defines: plainCut},
+	{model: "confirm", scope: "address: masters refuse writes", defines: narrowed(plain, "SETTING=1")},
+	{model: "confirm", scope: "address: batches are delayed", defines: narrowed(plain, "DELAYS=1")},
+	{model: "confirm", scope: "address: an empty server", defines: plainEmpty},
+	{model: "confirm", scope: "address: an empty server, delayed batches", defines: narrowed(plain, "EMPTY=1 DELAYS=1")},
+	{model: "confirm", scope: "Endpoint: 0, 1, 0", defines: endpointBack},
+	{model: "confirm", scope: "Endpoint: cut off with a replica", defines: endpointCut},
+	{model: "confirm", scope: "Endpoint: masters refuse writes", defines: endpointProxy},
+	{model: "confirm", scope: "Endpoint: an empty server", defines: endpointEmpty},
 
 	leftOpen("a stray sentinel has a quorum of 1", quorumOfOne, "BREAK=NO_STRAY_QUORUM SETTING=0"),
-	leftOpen("undeclared: cut off with the old master", plain, "BREAK=NOT_CUT_OFF CUT=ALONE"),
-	leftOpen("undeclared: a probe fails after the move", plain, "BREAK=PROBES_ARRIVE"),
-	leftOpen("undeclared: a move to an empty server", plain, "BREAK=NOT_EMPTY"),
-	leftOpen("undeclared: led back unawares", plainBack, "BREAK=ALL_SAW_HEIR"),
+	leftOpen("some reach an empty server later than others", plainEmpty, "BREAK=AT_ONCE"),
+	leftOpen("some are led back later than others", plainBack, "BREAK=AT_ONCE"),
+	leftOpen("a holder renews on a copy at once", plainEmpty, "BREAK=KEY_OUTLASTS"),
+	leftOpen("a silent replica is dropped unseen", plainCut, "BREAK=SILENCE_SEEN"),
+	leftOpen("an address leads back unawares", endpointBack, "BREAK=HEIR_NOTICED"),
 	{model: "confirm", scope: "reached: a lease outlives SENTINEL FAILOVER", defines: []string{"REACH=1"}, breaks: true},
 
 	{model: "slot", scope: "2 shards, 1 failover"},
@@ -45,7 +55,8 @@ var longConfirmChecks = []check{
 	{model: "confirm", scope: "Sentinel: 0, 1, 2", defines: narrowed(groupBack, "ROUTE=12")},
 	{model: "confirm", scope: "Sentinel: 0, 1, 0", defines: groupBack},
 	{model: "confirm", scope: "Sentinel: a TTL of 3", defines: []string{"TTL=3"}},
-	{model: "confirm", scope: "undeclared: cut off alone, min-replicas", defines: narrowed(plainProxy, "CUT=ALONE")},
+	{model: "confirm", scope: "address: cut off alone, min-replicas", defines: narrowed(plainCut, "CUT=ALONE")},
+	{model: "confirm", scope: "address: an empty server, ticks of 2 s, delays", defines: narrowed(plainEmpty, "DELAYS=1")},
 	leftOpen("two stray sentinels have a quorum of 2", stray, "BREAK=NO_STRAY_QUORUM STRAYS=2"),
 	leftOpen("a sentinel is two failovers behind", groupBack, "BREAK=NONE_TWO_BEHIND"),
 	{model: "slot", scope: "epochs compared: a slot moves back", defines: strings.Fields("COMPARED=1 BREAK=NO_QUICK_RETURN")},
@@ -53,7 +64,7 @@ var longConfirmChecks = []check{
 
 // confirmGuards has for each guard a part of a scope above. The default scope is stray without its stray sentinel.
 var confirmGuards = map[string][]string{
-	"expires":         plain,
+	"expires":         endpoint,
 	"from_start":      nil,
 	"majority":        nil,
 	"peers":           narrowed(quorumOfOne, "STRAYS=0"),
@@ -61,15 +72,19 @@ var confirmGuards = map[string][]string{
 	"outlasts":        nil,
 	"from_end":        nil,
 	"at_reply":        nil,
-	"only_sentinel":   endpointCut,
-	"silent_replica":  endpointCut,
-	"despite_setting": endpointCut,
+	"only_sentinel":   endpoint,
+	"same_process":    plain,
+	"only_passed":     plain,
+	"promoted_long":   plain,
+	"endpoint_long":   endpointEmpty,
+	"within_margin":   plainEmpty,
+	"silent_replica":  plainCut,
+	"despite_setting": plainCut,
+	"remembered":      plainCut,
+	"in_check":        plainCut,
 	"mute_no_proof":   endpointProxy,
 	"mute_no_heir":    endpointProxy,
-	"follows_probe":   plain,
-	"mute_successor":  plainProxy,
-	"had_replicas":    plain,
-	"was_promoted":    plainBack,
-	"first_replica":   plain,
 	"led_back":        plainBack,
+	"marks_older":     endpointBack,
+	"spares_newer":    endpointBack,
 }

@@ -7,9 +7,17 @@
  *
  * An old master runs on, and its successor lacks the key. A lookup takes any time. A client that is idle takes no step,
  * and a partition is a sentinel that learns nothing or is not asked. Any one sentinel may fail over, as SENTINEL FAILOVER
- * does without an election. Sentinels do not forget their epochs, and clocks do not drift. */
+ * does without an election. Sentinels do not forget their epochs, and clocks do not drift.
+ *
+ * A probe may be another client's (shared.pml), or the first check of a new connection. An empty server stands for a copy too,
+ * whose keys could only refuse the rival. A partition ends before clients forget a silent replica. */
 
+#ifndef CONFIRM
 #define CONFIRM 1 /* for how many more ticks a confirmation is valid: trust.ConfirmationTTL */
+#endif
+#ifndef MARGIN
+#define MARGIN 0 /* by how many ticks the short quarantine is longer than the max TTL */
+#endif
 #define LAG (2 * CONFIRM)
 #include "common.pml"
 #include "route.pml"
@@ -25,16 +33,20 @@ mtype = {
 	from_end,        /* and those may be as late as the end of the lookup that first named this master */
 	at_reply,        /* and a confirmation has to be valid when the reply arrives */
 	only_sentinel,   /* and sentinels have named the master, since an address may still lead others to the old one */
-	silent_replica,  /* an endpoint's master with a silent replica is not confirmed */
+	same_process,    /* a vote counts only if its closing check comes from the confirmed process */
+	only_passed,     /* a probe that fails confirms nothing */
+	promoted_long,   /* a promoted server has the long quarantine */
+	endpoint_long,   /* and so has every server of an Endpoint */
+	within_margin,   /* at any other address, a request is at most the quarantine's margin later than its probe */
+	silent_replica,  /* the master of an address has no vote while a replica is silent */
 	despite_setting, /* and min-replicas-to-write makes no exception */
-	mute_no_proof,   /* reaching another master that refuses writes does not confirm an endpoint's server */
+	remembered,      /* and neither does a server that then drops the replica */
+	in_check,        /* and each closing check judges that, since the probes may be those of other clients */
+	mute_no_proof,   /* reaching another master that refuses writes does not confirm the client's server */
 	mute_no_heir,    /* and does not make its seal stale */
-	follows_probe,   /* an undeclared server loses its vote when a probe reaches another master */
-	mute_successor,  /* and also if that refuses writes, provided that it was promoted in this server's place */
-	had_replicas,    /* an undeclared server needs confirmations if it has or had replicas */
-	was_promoted,    /* and if it was promoted */
-	first_replica,   /* and already for the batch whose check first shows that */
-	led_back         /* a client that is led back to a server does not count it for a quarantine */
+	led_back,        /* a client that is led back to a server does not count it for a long quarantine */
+	marks_older,     /* a client that sees two masters at one address makes the older one's seal stale */
+	spares_newer     /* and never that of the newer one */
 };
 
 #ifndef QUORUM
@@ -46,8 +58,14 @@ mtype = {
 #ifndef SETTING
 #define SETTING 0 /* 1: min-replicas-to-write. A master without a good replica is mute: it refuses writes */
 #endif
+#ifndef ENDPOINT
+#define ENDPOINT 0 /* 1: the address is an Endpoint */
+#endif
+#ifndef EMPTY
+#define EMPTY 0 /* 1: server 1 is empty, and not a promoted replica */
+#endif
 #ifndef DELAYS
-#define DELAYS 0 /* 1: a batch to an undeclared server may take any time */
+#define DELAYS 0 /* 1: a batch may take any time */
 #endif
 #ifndef OVERLAP
 #define OVERLAP 1 /* 0: only one client at a time asks the sentinels */
@@ -61,10 +79,10 @@ mtype = {
 /* -DBREAK=name drops an assumption. */
 #define NO_STRAY_QUORUM 1 /* stray sentinels are fewer than their quorum, or their master is mute */
 #define NONE_TWO_BEHIND 2 /* when a master returns, no sentinel or lookup still names it from before it was replaced */
-#define NOT_CUT_OFF 3     /* no client of an undeclared address is cut off with an old master that accepts writes */
-#define PROBES_ARRIVE 4   /* once an undeclared address has moved, probes reach a master in time */
-#define NOT_EMPTY 5       /* an undeclared address moves only to a promoted replica */
-#define ALL_SAW_HEIR 6    /* an address leads back to a master that accepts writes only if all clients have left it */
+#define AT_ONCE 3         /* an address moves for all clients at once, if they then wait only for a short quarantine */
+#define KEY_OUTLASTS 4    /* a holder renews in a short quarantine only while its old key outlasts the old server's confirmations */
+#define SILENCE_SEEN 5    /* a server drops a silent replica only after a closing check has shown it to each client */
+#define HEIR_NOTICED 6    /* an address leads back to a master that accepts writes only if all have left it, or its seal is stale */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -76,10 +94,11 @@ mtype = {
 bool broken;
 #define SAFE !broken
 #define VALID (CONFIRM + 1)
+#define SHORT (TTL + MARGIN)
 #define LONG (TTL + LAG)
 
 typedef Server {
-	unsigned left : 3; /* of the quarantine */
+	unsigned left : 4; /* of the quarantine */
 	unsigned key : 2; unsigned mute : 1; unsigned replica : 1
 };
 Server n[3];
@@ -87,25 +106,28 @@ byte term[3] = { 1, 0, 0 }; /* by server: one more than the epoch of its seal; 0
 
 typedef Client {
 	unsigned server : 2; unsigned under : 2; /* the master that it uses, and its epoch */
-	unsigned valid : 2;   /* ticks until the confirmation expires */
-	unsigned others : 2;  /* ticks until all confirmations of earlier masters have expired */
-	unsigned shuns : 3;   /* ticks until it counts a server to which it was led back */
-	unsigned wary : 1;    /* it knows that its undeclared server needs confirmations */
+	unsigned valid : 3;   /* ticks until the confirmation expires */
+	unsigned others : 3;  /* ticks until all confirmations of earlier masters have expired */
+	unsigned shuns : 4;   /* ticks until it counts a server to which it was led back */
+	unsigned astray : 1;  /* its connection leads to the other server */
+	unsigned warned : 1;  /* a closing check has shown it the silent replica */
 
 	/* The lookup under way. Answers that name another server than the first one did are left out: they only add to the group. */
 	unsigned answers : 2; unsigned first : 3; unsigned found : 2; unsigned foundUnder : 2;
-	unsigned fresh : 2 /* what would be left of its confirmation */
+	unsigned fresh : 3 /* what would be left of its confirmation */
 };
 #define HOLDER 0
 #define RIVAL 1
 Client client[2];
 #define me client[c]
-#define my n[me.server]
+#define used (me.astray -> 1 - me.server : me.server)
+#define my n[used]
 
 byte failovers;
 byte knows[3];               /* by sentinel: the latest failover that it has learnt of */
 byte moving;                 /* ticks for which the address may still lead to the last master, and that hears its replica */
-bool replicated;             /* server 0 has or had a replica */
+bool dropped;                /* server 0 no longer lists its silent replica */
+bool marked;                 /* a client has set out to make its seal stale, and nobody has sealed it since */
 byte backed;                 /* ticks for which the vote backs the holder */
 byte late, lateOf, lateTo;   /* a batch on its way: what is left of the lease that it asks for, its client and its server */
 #define c (_pid % 2) /* this step's client */
@@ -124,8 +146,10 @@ inline tick() {
 	if :: SETTING && CUT == ALONE && !lasts(0) -> n[0].mute = 1 :: else fi
 }
 
-/* Lookups (internal/core/trust/failover.go). */
+/* Lookups (internal/core/trust/confirmation.go). */
 
+#define isPromoted(i) (i == 1 && !EMPTY)
+#define isLong(i) (KIND == SENTINEL || ENDPOINT && has(endpoint_long) || isPromoted(i) && has(promoted_long))
 #define reckons (KIND == SENTINEL || !has(only_sentinel))
 
 inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder = 0; me.fresh = 0 }
@@ -133,10 +157,11 @@ inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder =
 inline confirm() {
 	printf("client %d takes server %d as confirmed\n", c, me.found);
 	if
-	:: reckons && c == HOLDER && (me.found != me.server || me.foundUnder != me.under) -> me.others = (has(from_end) -> VALID : me.fresh)
+	:: (reckons || !isLong(me.found)) && c == HOLDER && (me.found != me.server || me.foundUnder != me.under) -> me.others = (has(from_end) -> VALID : me.fresh)
 	:: else
 	fi;
-	if :: KIND == UNDECLARED && me.found < me.server && has(led_back) -> me.shuns = LONG :: me.found > me.server -> me.shuns = 0 :: else fi;
+	if :: KIND == ADDRESS && me.found < me.server && has(led_back) -> me.shuns = LONG :: me.found > me.server -> me.shuns = 0 :: else fi;
+	me.astray = me.astray && me.found == me.server; /* a client that sees a move drops its connection */
 	me.server = me.found; me.under = me.foundUnder; me.valid = (has(from_start) -> me.fresh : VALID);
 	do :: epoch < me.under -> endEpoch() :: else -> break od;
 	endLookup()
@@ -165,62 +190,87 @@ inline answer() {
 inline force() { failovers++; knows[s] = failovers; printf("sentinel %d fails over to server %d\n", s, master(failovers)) }
 inline learn() { knows[s]++; printf("sentinel %d learns of failover %d\n", s, knows[s]) }
 
-/* Addresses (internal/core/sentinel/endpoint.go). A proxy that picks by role leads to a mute old master at any time. */
+/* Addresses (internal/core/sentinel/address.go and trust/address.go). A proxy that picks by role leads to a mute old master
+ * at any time. */
 
 #define leadsTo(i) (i == master(epoch) || epoch > 0 && (moving > 0 || CUT || n[i].mute))
-#define isSilent(i) (CUT && i == 0 && epoch > 0 && moving == 0)
-#define isRefused(i) (KIND == ENDPOINT && isSilent(i) && has(silent_replica) && (!SETTING || has(despite_setting)))
-#define mayMove (epoch == 0 -> replicated == assumed(NOT_EMPTY) : \
-	moving == 0 && !n[0].replica && (client[HOLDER].server == 1 && client[RIVAL].server == 1 || !assumed(ALL_SAW_HEIR)))
-#define mayFail (KIND == UNDECLARED && (me.server == master(epoch) || !assumed(PROBES_ARRIVE)))
-#define showsFailovers(i) (i == 0 -> replicated && (epoch == 0 || has(had_replicas)) : assumed(NOT_EMPTY) && has(was_promoted))
+#define allLeft (client[HOLDER].server == 1 && client[RIVAL].server == 1)
+#define mayMove (epoch == 0 || moving == 0 && !n[0].replica && (allLeft || marked || !assumed(HEIR_NOTICED)))
+#define mayLag (ENDPOINT || (epoch == 0 -> !EMPTY : allLeft) || !assumed(AT_ONCE))
 
-inline move() { endEpoch(); moving = LAG - CONFIRM + 1; printf("the address moves to server %d\n", master(epoch)) }
+inline move() {
+	moving = (mayLag -> LAG - CONFIRM + 1 : 0);
+	endEpoch();
+	printf("the address moves to server %d\n", master(epoch))
+}
+
 #define find(i) me.answers = 1; me.found = i; me.fresh = VALID
+
+/* This gives no second holder, but lets one client stop all others. */
+inline markWrongly(i) {
+	if
+	:: i == master(epoch) && term[i] > 0 -> printf("client %d makes the seal of the master stale\n", c); broken = 1
+	:: else
+	fi
+}
 
 inline probe() {
 	printf("a new connection of client %d reaches server %d\n", c, s);
 	if
-	:: s != me.server && n[s].mute && KIND == ENDPOINT ->
-		if
-		:: !has(mute_no_proof) -> find(me.server)
-		:: !has(mute_no_heir) && me.server == master(epoch) && term[me.server] > 0 && my.left == 0 ->
-			printf("client %d makes the seal of the only working master stale\n", c); broken = 1
-		:: else
-		fi
-	:: s != me.server && n[s].mute && KIND == UNDECLARED -> if :: s > me.server && has(mute_successor) -> find(s) :: else -> find(me.server) fi
-	:: else -> if :: c == RIVAL || has(follows_probe) -> find(s) :: else -> find(me.server) fi /* the rival may be a new process */
+	:: s != me.server && n[s].mute && me.valid > 0 ->
+		if :: !has(mute_no_proof) -> find(me.server) :: !has(mute_no_heir) -> markWrongly(me.server) :: else fi
+	:: else -> find(s)
 	fi
 }
 
+/* A stale seal helps only if the address leads back, so the other scopes save its states. */
+#define seesBoth (FAILOVERS > 1 && me.answers > 0 && me.found != me.server && writes(0) && writes(1))
+inline mark() {
+	if
+	:: me.server == 1 && !has(spares_newer) -> markWrongly(1)
+	:: else -> marked = 1; if :: has(marks_older) -> printf("client %d makes the seal of server 0 stale\n", c); term[0] = 0 :: else fi
+	fi
+}
+
+/* Silent replicas (internal/core/trust/replicas.go). */
+
+#define isSilent(i) (CUT && i == 0 && epoch > 0 && moving == 0)
+#define recalls (me.warned && has(remembered) && has(in_check))
+#define isRefused(i) (isSilent(i) && (!dropped || recalls) && has(silent_replica) && (!SETTING || has(despite_setting)))
+#define mayDrop (isSilent(0) && !dropped && (client[HOLDER].warned && client[RIVAL].warned || !assumed(SILENCE_SEEN)))
+
 /* The lease, and its rival. */
 
-#define needsNone (KIND == UNDECLARED && !me.wary && (!showsFailovers(me.server) || !has(first_replica)))
 #define writes(i) (!n[i].mute && !n[i].replica && !(SETTING && STRAYS > 0 && i == STRAY))
-#define maySend ((me.valid > 0 || needsNone) && me.shuns == 0 && writes(me.server))
-#define sealed (term[me.server] > me.under)
+#define isWithinMargin(requestAge) (KIND == SENTINEL || ENDPOINT || VALID - me.valid - (requestAge) <= MARGIN || !has(within_margin))
+#define passes (me.valid > 0 && me.shuns == 0 && writes(used) && !(isRefused(used) && has(in_check)))
+#define counts(requestAge) (passes && isWithinMargin(requestAge))
+#define sealed (term[used] > me.under)
 #define votes (sealed && my.left == 0)
-#define renews (backed > 0 && (reckons && (backed >= me.others || !has(outlasts)) || n[0].replica))
+#define outlastsOld (backed >= me.others)
+#define renewsInShort (!isLong(used) && (outlastsOld || !assumed(KEY_OUTLASTS)))
+#define renews (backed > 0 && (reckons && (outlastsOld || !has(outlasts)) || renewsInShort || n[0].replica))
 #define grants (c == HOLDER -> votes || renews : votes && backed > 0 && my.key == 0)
-#define usedEpoch (KIND == SENTINEL -> me.under : (me.server == master(epoch) -> epoch : epoch - 1))
-#define overstays (WITHOUT == none && BREAK == 0 && maySend && !lasts(usedEpoch))
+#define usedEpoch (KIND == SENTINEL -> me.under : (used == master(epoch) -> epoch : epoch - 1))
+#define overstays (WITHOUT == none && BREAK == 0 && passes && !lasts(usedEpoch))
 
 inline seal() {
-	printf("client %d seals server %d\n", c, me.server);
-	term[me.server] = me.under + 1; my.left = (assumed(NOT_EMPTY) -> LONG : TTL)
+	printf("client %d seals server %d\n", c, used);
+	term[used] = me.under + 1; my.left = (isLong(used) -> LONG : SHORT);
+	marked = marked && used != 0
 }
 
 inline grant(ticks) {
 	if
-	:: c == HOLDER -> printf("server %d grants or renews the lease of client 0\n", me.server); my.key = TTL; backed = max(backed, ticks)
-	:: else -> printf("server %d grants the lock to client 1 as well\n", me.server); broken = !REACH
-	fi;
-	me.wary = !has(first_replica) && showsFailovers(me.server)
+	:: c == HOLDER -> printf("server %d grants or renews the lease of client 0\n", used); my.key = TTL; backed = max(backed, ticks)
+	:: else -> printf("server %d grants the lock to client 1 as well\n", used); broken = !REACH
+	fi
 }
 
-/* An undeclared server needs its confirmation only when a batch is sent. */
-#define mayBeLate (DELAYS && KIND == UNDECLARED || c == RIVAL && !has(at_reply))
-inline send() { printf("client %d sends a batch that is delayed\n", c); late = TTL; lateOf = c; lateTo = me.server }
+/* A batch may be sent before the probe that confirms it. */
+#define maySend (late == 0 && (has(at_reply) -> DELAYS : c == RIVAL && counts(0)))
+#define mayArrive (late > 0 && lateOf == c && lateTo == used && (has(at_reply) -> counts(TTL - late) : writes(used)))
+inline send() { printf("client %d sends a batch that is delayed\n", c); late = TTL; lateOf = c; lateTo = used }
 inline arrive() { grant(late); late = 0; lateOf = 0; lateTo = 0 }
 
 /* One process for each client and each sentinel or server that it may reach. Choosing them in a step would add states. */
@@ -237,20 +287,24 @@ active [4] proctype link() {
 	:: step(c == 0 && s < 3 && failovers < FAILOVERS && knows[s] == failovers && (s == 0 || failovers > 0) && mayForce, force())
 	:: step(c == 0 && s < 3 && knows[s] < failovers && (s == 0 || knows[s - 1] > 0), learn())
 #else
-	:: step(me.answers == 0 && leadsTo(s) && !n[s].replica && !isRefused(s), probe())
-	:: step(s == 0 && me.answers == 0 && mayFail, printf("a probe of client %d fails\n", c); find(me.server))
+	:: step(me.answers == 0 && leadsTo(s) && !n[s].replica && !(isRefused(s) && !has(in_check)), probe())
 	:: step(s == 0 && me.answers > 0, confirm())
+	:: step(s == 1 && seesBoth, mark(); confirm()) /* the step above is a mark that is lost */
+	/* With their guards, these two steps only take votes away. */
+	:: step(s == 0 && me.answers == 0 && !has(only_passed), printf("a probe of client %d fails\n", c); find(me.server))
+	:: step(s != me.server && leadsTo(s) && !has(same_process), printf("client %d dials, and reaches server %d\n", c, s); me.astray = 1)
 #endif
 	od
 }
 
 active [2] proctype caller() {
 	do
-	:: step(!sealed && writes(me.server), seal())
-	:: step(maySend && grants, grant(TTL))
-	:: step(maySend && mayBeLate && late == 0, send())
-	:: step(late > 0 && lateOf == c && lateTo == me.server && writes(lateTo) && grants, arrive())
-	:: step(overstays, printf("client %d still uses server %d\n", c, me.server); broken = 1)
+	:: step(!sealed && writes(used), seal())
+	:: step(counts(0) && grants, grant(TTL))
+	:: step(maySend, send())
+	:: step(mayArrive && grants, arrive())
+	:: step(isSilent(used) && !dropped, printf("a closing check shows client %d the silent replica\n", c); me.warned = 1)
+	:: step(overstays, printf("client %d still uses server %d\n", c, used); broken = 1)
 	od
 }
 
@@ -258,8 +312,8 @@ active proctype world() {
 	do
 	:: step(backed != 1, tick())
 #if KIND != SENTINEL
-	:: step(!replicated && epoch == 0, printf("server 0 gets a replica\n"); replicated = 1)
 	:: step(epoch < FAILOVERS && mayMove, move())
+	:: step(mayDrop, printf("server 0 drops its silent replica\n"); dropped = 1)
 	:: step(epoch == 1 && !n[0].replica, printf("server 0 becomes a replica\n"); n[0].replica = 1)
 	:: step(SETTING && epoch > 0 && !CUT && !n[0].mute, printf("server 0 refuses writes\n"); n[0].mute = 1)
 	:: step(SETTING && epoch > 0 && !CUT, printf("server 1 has %d good replicas\n", n[1].mute); n[1].mute = !n[1].mute)

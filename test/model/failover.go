@@ -18,9 +18,9 @@ var (
 	movesEarly  = strings.Fields("ROUTE=1 MOVES=EARLY PREDECESSOR=1")
 	shard       = strings.Fields("KIND=CLUSTER ROUTE=12")
 	shardCrash  = strings.Fields("KIND=CLUSTER ROUTE=12 TTL=1 EVENTS=1 FAULTS=RESTART FAULTY=2")
-	address     = strings.Fields("KIND=ENDPOINT ROUTE=12")
-	addressBack = strings.Fields("KIND=ENDPOINT ROUTE=10 EVENTS=1 FAULTS=BACKUP")
-	byHand      = strings.Fields("KIND=ENDPOINT ROUTE=12 TTL=1 EVENTS=1 FAULTS=BY_HAND FAULTY=1")
+	address     = strings.Fields("KIND=ADDRESS ROUTE=12")
+	addressBack = strings.Fields("KIND=ADDRESS ROUTE=10 EVENTS=1 FAULTS=BACKUP")
+	byHand      = strings.Fields("KIND=ADDRESS ROUTE=12 TTL=1 EVENTS=1 FAULTS=BY_HAND FAULTY=1")
 )
 
 var failoverChecks = []check{
@@ -37,14 +37,14 @@ var failoverChecks = []check{
 	{model: "failover", scope: "Sentinel: 0, 1; its name moves early", defines: movesEarly},
 	{model: "failover", scope: "Cluster: 0, 1, 2", defines: shard},
 	{model: "failover", scope: "Cluster: 0, 1, 0", defines: narrowed(back, "KIND=CLUSTER TTL=1")},
-	{model: "failover", scope: "endpoint: 0, 1, 2", defines: address},
-	{model: "failover", scope: "endpoint: 0, 1, 0; a backup", defines: addressBack},
+	{model: "failover", scope: "address: 0, 1, 2", defines: address},
+	{model: "failover", scope: "address: 0, 1, 0; a backup", defines: addressBack},
 
 	beyond("a backlog is freed within a quarantine", addressBack, "BREAK=BACKLOG_LASTS"),
 	beyond("sentinels count anew, and fail over", twice, "BREAK=EPOCHS_RISE PREDECESSOR=0"),
 	beyond("a deposed master leaves its shard", shard, "BREAK=SHARD_KNOWN"),
-	beyond("an endpoint leads back to a master", addressBack, "BREAK=NO_WAY_BACK EVENTS=0"),
-	beyond("an endpoint leads to a stale replica", address, "BREAK=HEIR_FOLLOWED"),
+	beyond("an address leads back to a master", addressBack, "BREAK=NO_WAY_BACK EVENTS=0"),
+	beyond("an address leads to a stale replica", address, "BREAK=HEIR_FOLLOWED"),
 	beyond("a master falls back, and is promoted", backAgain, "BREAK=NO_SECOND_START"),
 	beyond("a master falls back, and is promoted by hand", once, "FAULTS=BY_HAND FAULTY=2 BREAK=NO_SECOND_START"),
 	beyond("a holder misses a master", twice, "BREAK=NONE_UNSEEN"),
@@ -60,7 +60,7 @@ var failoverChecks = []check{
 	beyond("reached: no pause without a run id", movesEarly, "REACH=WHILE_BLANK"),
 	beyond("reached: votes after a name moves", nameMoves, "REACH=TWIN_VOTES"),
 	beyond("reached: no pause, Cluster", shard, "REACH=HANDED_OVER"),
-	beyond("reached: no pause, endpoint", address, "REACH=HANDED_OVER"),
+	beyond("reached: no pause, address", address, "REACH=HANDED_OVER"),
 }
 
 // beyond is a search that drops an assumption of a scope, or denies that a pause is cut. It has to find a counterexample.
@@ -77,8 +77,8 @@ var longFailoverChecks = []check{
 	{model: "failover", scope: "Sentinel: 0, 1; its name moves early; resets", defines: narrowed(movesEarly, "MOVES=EARLY+RESETS")},
 	{model: "failover", scope: "Cluster: 0, 1, 2; any fault", defines: narrowed(shard, "TTL=1 EVENTS=1")},
 	{model: "failover", scope: "Cluster: 0, 1, 0; any fault", defines: narrowed(once, "KIND=CLUSTER TTL=1 ROUTE=10")},
-	{model: "failover", scope: "endpoint: 0, 1, 2; any fault", defines: narrowed(address, "TTL=1 EVENTS=1")},
-	{model: "failover", scope: "endpoint: 0, 1, 0; any fault", defines: narrowed(address, "TTL=1 EVENTS=1 ROUTE=10")},
+	{model: "failover", scope: "address: 0, 1, 2; any fault", defines: narrowed(address, "TTL=1 EVENTS=1")},
+	{model: "failover", scope: "address: 0, 1, 0; any fault", defines: narrowed(address, "TTL=1 EVENTS=1 ROUTE=10")},
 	beyond("a replaced master is promoted by hand", byHand, "BREAK=NO_SECOND_HEIR"),
 }
 

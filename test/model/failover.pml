@@ -1,6 +1,6 @@
 /* The lemma for a vote whose master may be replaced: it does not back two tokens at once.
  *
- * Three servers are one Sentinel group, one shard of a Cluster, or stand behind one endpoint. Each failover begins an
+ * Three servers are one Sentinel group, one shard of a Cluster, or stand behind one address. Each failover begins an
  * epoch. Clients may go on using the master of an earlier epoch for LAG ticks, as confirm.pml shows.
  * A server that is cut off, or lags, is one that takes no step.
  * Replication ids follow Redis: a promotion, and a partial resynchronization with a promoted master,
@@ -11,6 +11,7 @@
  * The model follows one lease, from its first grant for as long as the vote backs it. The claim is that no rival can be
  * granted the lock meanwhile. A call and its closing check are one step: node.pml has what lies between them.
  * A quarantine runs in true time, since the seal's time guards it against the server's clock.
+ * An address is an Endpoint here: confirm.pml has the short quarantine of the others.
  *
  * The library has three more conditions, which exclusion needs in no known scope: that both masters show the same second
  * offset, that their second id is not zeros, and that an origin names the id in the seal. Three conditions of
@@ -98,7 +99,7 @@ mtype = {
 #define BACKLOG_LASTS 1   /* a promoted server keeps its backlog for a quarantine */
 #define EPOCHS_RISE 2     /* sentinels that forgot their epochs do not fail over within a quarantine */
 #define SHARD_KNOWN 3     /* a deposed master stays in its shard for a quarantine */
-#define NO_WAY_BACK 4     /* an endpoint leads on to a replica, and not to a master that ran on */
+#define NO_WAY_BACK 4     /* an address leads on to a replica, and not to a master that ran on */
 #define HEIR_FOLLOWED 5   /* that replica has synchronized with the last master */
 #define NO_SECOND_START 6 /* a master that fell back to older data is not promoted while clients still use it */
 #define NO_SECOND_HEIR 7  /* a replaced master is not promoted by hand while clients still use it */
@@ -132,7 +133,7 @@ typedef Server {
 	unsigned hasRead : 1 = 1;  /* this process has read from a master */
 	unsigned backlog : 3;      /* ticks for which it keeps the backlog of its promotion */
 	unsigned young : 3;        /* ticks until it has been up for a quarantine */
-	unsigned followed : 1 = 1; /* it has synchronized with the master to which an endpoint leads */
+	unsigned followed : 1 = 1; /* it has synchronized with the master to which an address leads */
 	unsigned fellBack : 1;     /* it has gone back to older data, while clients use it */
 	unsigned since : 2;        /* under Sentinel, the epoch in which it last became a master */
 
@@ -216,14 +217,14 @@ inline sync(partial) {
 	:: partial -> printf("server %d catches up with server %d\n", s, a); if :: n[s].id != n[a].id -> shiftId() :: else fi
 	:: else -> printf("server %d copies server %d in full\n", s, a); clearId2()
 	fi;
-	copy(s, a); n[s].hasRead = 1; n[s].followed = (KIND != ENDPOINT || a == master(epoch))
+	copy(s, a); n[s].hasRead = 1; n[s].followed = (KIND != ADDRESS || a == master(epoch))
 }
 
 /* What happens to servers. */
 
 #define mayPromote(i) (!n[i].replica || !n[i].fellBack || !assumed(NO_SECOND_START))
 #define mayPromoteByHand (KIND != CLUSTER && mayPromote(s) && (s == master(epoch) || !isUsed(s) || !assumed(NO_SECOND_HEIR)))
-#define mayLead(i) (KIND == SENTINEL && mayPromote(i) || KIND == CLUSTER && n[i].replica || KIND == ENDPOINT && \
+#define mayLead(i) (KIND == SENTINEL && mayPromote(i) || KIND == CLUSTER && n[i].replica || KIND == ADDRESS && \
 	(n[i].replica -> n[i].followed || !assumed(HEIR_FOLLOWED) : !assumed(NO_WAY_BACK)))
 
 inline failOver() {
@@ -232,7 +233,7 @@ inline failOver() {
 	endEpoch();
 	owed[epoch] = (KIND == SENTINEL && has(since_named) -> LONG : 0);
 	if :: n[s].replica -> promote() :: else fi;
-	for (k : 0 .. 2) { n[k].followed = (KIND != ENDPOINT) }
+	for (k : 0 .. 2) { n[k].followed = (KIND != ADDRESS) }
 }
 
 inline standDown() { printf("server %d becomes a replica\n", a); n[a].replica = 1; n[a].backlog = 0 }
@@ -248,7 +249,7 @@ inline evict() {
 
 inline restart(asReplica, withId) {
 	events++; copy(s, DISK); clearId2(); n[s].since = epoch;
-	n[s].young = (KIND == CLUSTER -> TTL + LAG : 0); n[s].fellBack = 1; n[s].restarts++; n[s].hasRead = 0; n[s].evicted = 0; n[s].backlog = 0; n[s].replica = asReplica; n[s].followed = (KIND != ENDPOINT);
+	n[s].young = (KIND == CLUSTER -> TTL + LAG : 0); n[s].fellBack = 1; n[s].restarts++; n[s].hasRead = 0; n[s].evicted = 0; n[s].backlog = 0; n[s].replica = asReplica; n[s].followed = (KIND != ADDRESS);
 	if
 	:: asReplica -> printf("server %d restarts from the snapshot, as a replica\n", s)
 	:: else -> printf("server %d restarts from the snapshot, as a master\n", s); if :: withId -> shiftId() :: else fi; drawId()
@@ -293,8 +294,9 @@ inline replaceSentinel() { printf("a sentinel's name moves too\n"); shows[a] = T
 inline reset() { printf("a sentinel is reset\n"); shows[a] = BLANK; linked[a] = moved }
 inline goBlind() { printf("a sentinel gets no INFO\n"); shows[a] = BLIND; linked[a] = 0 }
 
-/* Seals (internal/core/trust/readseal.go and origin.go). An endpoint's term is known only to clients that have seen the
- * successor, so the model does without it. Only slot.pml needs a Cluster's. */
+/* Seals (internal/core/trust/readseal.go and origin.go). An address has no terms, and only slot.pml needs a Cluster's.
+ * Behind an address, a client names a former master only if that is the server which it knew before, or if it knew none.
+ * Any client may be a new one that knew none, so the model does without that condition. */
 
 #define sameProcess ((n[s].originRun == runOf(s) || !has(same_run) && n[s].originRun != 0) && (n[s].id2 == 0 || !has(never_replica)))
 #define rightId (n[s].sealId == n[s].id || sameProcess)
@@ -310,7 +312,7 @@ inline clearFormer() { n[s].former = 0; n[s].formerEvicted = 0; n[s].formerTerm 
 
 inline writeSeal(ticks) {
 	n[s].left = max(n[s].left, ticks);
-	n[s].sealEvicted = n[s].evicted; n[s].sealTerm = (KIND == ENDPOINT -> 0 : e);
+	n[s].sealEvicted = n[s].evicted; n[s].sealTerm = (KIND == ADDRESS -> 0 : e);
 	if :: cutOn == s && has(conditional) -> cut = 0; cutOn = 0 :: else fi;
 	wrote()
 }

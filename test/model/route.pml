@@ -2,13 +2,12 @@
 
 #define SENTINEL 1
 #define CLUSTER 2
-#define ENDPOINT 3
-#define UNDECLARED 4 /* only in confirm.pml; to failover.pml it is an endpoint */
+#define ADDRESS 3 /* host:port, or an Endpoint */
 #ifndef KIND
 #define KIND SENTINEL
 #endif
 #ifndef TTL
-#define TTL 2 /* the max TTL and the short quarantine, in ticks */
+#define TTL 2 /* the max TTL, in ticks; also the short quarantine, less its margin */
 #endif
 #ifndef LAG
 #define LAG 1

@@ -6,16 +6,18 @@ import "strings"
 
 // The scopes that guards are searched in. The default scope is a part of each.
 var (
-	addressMoves = strings.Fields("MOVES=1 COPIES=1")
-	clockBack    = strings.Fields("BACK=2")
-	clockForward = strings.Fields("FORWARD=2")
-	movedAndBack = strings.Fields("MOVES=1 COPIES=1 BACK=1 EARLY=0")
-	staleProbers = strings.Fields("MOVES=1 STALE=1")
+	addressMoves  = strings.Fields("MOVES=1 COPIES=1")
+	clockBack     = strings.Fields("BACK=2")
+	clockForward  = strings.Fields("FORWARD=2")
+	movedAndBack  = strings.Fields("MOVES=1 COPIES=1 BACK=1 EARLY=0")
+	staleProbers  = strings.Fields("MOVES=1 STALE=1")
+	staleFailover = strings.Fields("MOVES=1 STALE=1 PROMOTES=1 OWN=2")
 )
 
 var sharedChecks = []check{
 	{model: "shared", scope: "the address moves", defines: addressMoves},
 	{model: "shared", scope: "the probers have a stale name", defines: staleProbers},
+	{model: "shared", scope: "a stale name beside a promoted replica", defines: staleFailover},
 	{model: "shared", scope: "the successor's clock is set back", defines: movedAndBack},
 	{model: "shared", scope: "2 probers, and the clock is set back", defines: narrowed(clockBack, "PROBERS=2 BACK=1")},
 	{model: "shared", scope: "the clock is set back by 2 ticks", defines: clockBack},
@@ -23,6 +25,9 @@ var sharedChecks = []check{
 	{model: "shared", scope: "a running server gets an older record", defines: strings.Fields("COPIES=1 RESTORES=1")},
 
 	{model: "shared", scope: "a stale name, and the usual lag", defines: narrowed(staleProbers, "LAG=2"), breaks: true},
+	{model: "shared", scope: "a stale name, and the reader's is late", defines: narrowed(staleFailover, "BREAK=NAME_RIGHT"), breaks: true},
+	{model: "shared", scope: "a stale name, and a replica that was not seen", defines: narrowed(staleFailover, "BREAK=REPLICA_SEEN"), breaks: true},
+	{model: "shared", scope: "a stale name, and a replica that stays listed", defines: narrowed(staleFailover, "BREAK=REPLICA_LEAVES"), breaks: true},
 	{model: "shared", scope: "the clock jumps forward, and is set back", defines: strings.Fields("FORWARD=1 BACK=1"), breaks: true},
 	{model: "shared", scope: "an older record, and a clock that is set back", defines: strings.Fields("COPIES=1 RESTORES=1 BACK=1"), breaks: true},
 	{model: "shared", scope: "reached: a batch counts by another's probe", defines: []string{"REACH=1"}, breaks: true},
@@ -40,7 +45,6 @@ var sharedGuards = map[string][]string{
 	"only_passed":   nil,
 	"only_reached":  addressMoves,
 	"per_address":   nil,
-	"per_kind":      nil,
 	"names_process": movedAndBack,
 	"future_turn":   clockBack,
 	"report_series": clockBack,
@@ -51,4 +55,7 @@ var sharedGuards = map[string][]string{
 	"own_read":      addressMoves,
 	"own_probes":    staleProbers,
 	"own_result":    staleProbers,
+	"lost_replica":  staleFailover,
+	"check_first":   staleFailover,
+	"stays_lost":    staleFailover,
 }

@@ -6,16 +6,17 @@
  * The first claim is what confirm.pml assumes of a confirmation: when a vote counts, a new connection to the reader's address
  * that began at most CONFIRM ago has reached that process, and has passed the checks. The second is that the old master
  * gives no vote later than LAG after the move. It assumes that the address leads nobody there later than CONFIRM after the
- * move. If it does lead the probers there (STALE), the reader stays for at most OWN ticks more.
+ * move. If it does lead the probers there (STALE), the reader stays for at most OWN ticks more. With PROMOTES it stays no longer
+ * than LAG even then, under the three assumptions below. The reader never forgets a missing replica.
  *
  * Requests take any time. A late reply is the same as a client that pauses, since all dates come from requests. A prober may
  * die, and a record may be lost, at any time. Server 1 may have any older copy of the record, as a promoted replica or a
  * restored server does. A probe reaches its server as it begins, since the assumption speaks of its start. Each series has
- * a new id, both servers have one clock, and no clock drifts.
+ * a new id, both servers have one clock, and no clock drifts. A check is dated when it runs, which is no earlier than its request.
  *
- * Left out: the records under other keys, and the confirmation that an undeclared address gets from its own client's failed
- * probe (confirm.pml). These rules are left out because neither claim needs them: the pause between two turns, that a
- * report never lowers the record, and when the anchor is replaced. Unlike the library's, the anchor outlives its connection. */
+ * Left out: the records under other keys, and the silence of a replica (confirm.pml).
+ * These rules are left out because neither claim needs them: the pause between two turns, that a report never lowers the
+ * record, and when the anchor is replaced. Unlike the library's, the anchor outlives its connection. */
 
 #include "common.pml"
 
@@ -23,10 +24,9 @@ mtype = {
 	none,
 	turn_first,    /* a prober dials only after it has got its turn */
 	turn_stamp,    /* a report has the time of its turn, and not that of its arrival */
-	only_passed,   /* a probe that has failed is not reported, not even that of an undeclared address */
+	only_passed,   /* a probe that has failed is not reported */
 	only_reached,  /* and neither is one that has reached another process */
 	per_address,   /* each address of a server has its own record */
-	per_kind,      /* and an endpoint shares none with an undeclared address, whose probes ignore a silent replica */
 	names_process, /* a record of another process begins a new series */
 	future_turn,   /* and so does a turn that is later than the server's time */
 	report_series, /* a report counts only in the series of its turn */
@@ -35,8 +35,11 @@ mtype = {
 	by_anchor,     /* a probe is no newer than the anchor's request, plus the server's time from there to the turn */
 	by_age,        /* and no newer than this read's request, less the turn's age by the server's clock */
 	own_read,      /* a batch that was sent without a confirmation counts only by its own read */
-	own_probes,    /* a client uses the record only for a limited time after its own last probe */
-	own_result     /* and only if that probe has reached the same process */
+	own_probes,    /* a turn counts at most as of a limit after the client's own last probe */
+	own_result,    /* and only if that probe has reached the same process */
+	lost_replica,  /* once a replica is missing, the limit is one confirmation after that probe or the last check that listed it */
+	check_first,   /* and already for the read whose closing check first shows that */
+	stays_lost     /* and also after the client's next probe, since the address may move long after the promotion */
 };
 
 #ifndef CONFIRM
@@ -69,9 +72,21 @@ mtype = {
 #ifndef OWN
 #define OWN 1 /* the ticks between two probes of the reader; they matter only with STALE */
 #endif
-#ifndef LAG
-#define LAG (2 * CONFIRM + STALE * OWN)
+#ifndef PROMOTES
+#define PROMOTES 0 /* 1: server 1 is a replica of server 0, and is promoted at any time before the move */
 #endif
+#ifndef LAG
+#define LAG (2 * CONFIRM + (STALE && !PROMOTES) * OWN)
+#endif
+
+/* -DBREAK=name drops an assumption of PROMOTES. */
+#define NAME_RIGHT 1     /* from the move on, the reader's own probes do not reach server 0 */
+#define REPLICA_SEEN 2   /* a check has shown the replica to the reader */
+#define REPLICA_LEAVES 3 /* server 0 does not list the replica once it is promoted */
+#ifndef BREAK
+#define BREAK 0
+#endif
+#define assumed(assumption) (BREAK != assumption)
 #ifndef REACH
 #define REACH 0 /* 1: claims instead that no read confirms a server, so a counterexample shows that one does */
 #endif
@@ -99,7 +114,10 @@ Prober prober[PROBERS];
 /* The reader. */
 bit server;      /* of its connection */
 bool hasFailed;  /* its last probe */
-byte ownLeft = STALE * (OWN + 1); /* ticks until it has to probe again */
+byte ownAgo;     /* ticks since that probe; counted only with STALE */
+bool knowsReplica = PROMOTES && assumed(REPLICA_SEEN);
+bool missesReplica;
+byte listedAgo;  /* ticks since the last check that listed it */
 
 /* The anchor's lead is the age of its request by the reader's clock, less the age of its time. A tick leaves that as it is. */
 byte anchorSeries;
@@ -112,11 +130,15 @@ byte sentAgo;
 
 /* What is so. */
 byte proven[2];        /* by server: ticks until the last probe that has reached it and passed is too old */
-bool moved;
+bool promoted = !assumed(REPLICA_SEEN), moved;
 byte sinceMove;
 byte setBack, jumped;
 
 #define leadsTo(i) (i == 1 -> moved : sinceMove <= CONFIRM)
+#define isNameRight (PROMOTES && assumed(NAME_RIGHT))
+
+/* Behind a partition, the replica is listed until its silence would take the vote away, and is then dropped. */
+#define isListed (!promoted || !assumed(REPLICA_LEAVES) && sinceMove <= CONFIRM)
 
 inline shiftClock(ticks) {
 	for (k : 0 .. 1) { shift(record[k].turn, ticks, backLeft); shift(record[k].confirmed, ticks, OLD) }
@@ -127,7 +149,8 @@ inline shiftClock(ticks) {
 inline tick() {
 	printf("a tick passes\n");
 	shiftClock(1);
-	countDown(ownLeft); countDown(proven[0]); countDown(proven[1]);
+	ownAgo = min(ownAgo + STALE, OWN + VALID); listedAgo = min(listedAgo + knowsReplica, CONFIRM + VALID);
+	countDown(proven[0]); countDown(proven[1]);
 	sentAgo = min(sentAgo + isSent, VALID);
 	sinceMove = min(sinceMove + moved, LAG + 1)
 }
@@ -222,13 +245,24 @@ active [PROBERS] proctype probing() {
 
 /* The reader. */
 
+/* internal/core/trust/replicas.go */
+inline checkReplica(i) {
+	if
+	:: PROMOTES && i == 0 && isListed -> knowsReplica = 1; listedAgo = 0
+	:: PROMOTES && i == 0 && !isListed -> missesReplica = knowsReplica
+	:: else
+	fi
+}
+
 inline probe(i) {
 	printf("a new connection of the reader reaches server %d\n", i);
 	proven[i] = VALID;
-	server = i; hasFailed = 0; ownLeft = STALE * (OWN + 1)
+	server = i; hasFailed = 0; ownAgo = 0;
+	checkReplica(i);
+	if :: missesReplica && !has(stays_lost) -> knowsReplica = 0; missesReplica = 0; listedAgo = 0 :: else fi
 }
 
-inline failProbe() { printf("a probe of the reader fails\n"); hasFailed = 1; ownLeft = STALE * (OWN + 1) }
+inline failProbe() { printf("a probe of the reader fails\n"); hasFailed = 1; ownAgo = 0 }
 
 inline send() { printf("the reader sends a batch with a read to server %d\n", server); isSent = 1; batchTo = server }
 
@@ -237,11 +271,13 @@ inline send() { printf("the reader sends a batch with a read to server %d\n", se
 #define isDated (isOfSeries && shown.confirmed != NEVER && (shown.confirmed < anchorTime || !has(after_anchor)))
 #define ageByAnchor (shown.confirmed + anchorLead)
 #define ageByAge (shown.confirmed + sentAgo)
-#define probeAge (!has(by_anchor) -> ageByAge : (!has(by_age) -> ageByAnchor : max(ageByAnchor, ageByAge)))
+#define turnAge (!has(by_anchor) -> ageByAge : (!has(by_age) -> ageByAnchor : max(ageByAnchor, ageByAge)))
+
+#define limitAge (missesReplica && batchTo == 0 && has(lost_replica) -> min(ownAgo, listedAgo) - CONFIRM : ownAgo - OWN)
+#define probeAge (STALE && has(own_probes) -> max(turnAge, limitAge) : turnAge)
 
 #define isOwnResult (server == batchTo && !hasFailed || !has(own_result))
-#define isOwnRecent (!STALE || ownLeft > 0 || !has(own_probes))
-#define confirms (isDated && probeAge < VALID && isOwnResult && isOwnRecent)
+#define confirms (isDated && probeAge < VALID && isOwnResult)
 
 /* The claims, for votes of the batch's server that count now and for ticks - 1 more ticks. */
 #define isUnfounded(ticks) (proven[batchTo] < (ticks) || batchTo == 0 && moved && sinceMove + (ticks) - 1 > LAG)
@@ -249,6 +285,7 @@ inline send() { printf("the reader sends a batch with a read to server %d\n", se
 /* Any read may become the anchor. */
 inline answer(anchors) {
 	open(batchTo);
+	if :: has(check_first) -> checkReplica(batchTo) :: else fi;
 	if
 	:: confirms ->
 		printf("the read confirms server %d, by a probe that it takes for %d ticks old\n", batchTo, probeAge);
@@ -258,13 +295,14 @@ inline answer(anchors) {
 		broken = isUnfounded(1)
 	:: else -> printf("the read confirms nothing\n")
 	fi;
+	checkReplica(batchTo);
 	if :: anchors -> anchorSeries = shown.series; anchorTime = 0; anchorLead = sentAgo :: else fi;
 	isSent = 0; batchTo = 0; sentAgo = 0
 }
 
 active proctype reader() {
 	do
-	:: step(leadsTo(0), probe(0))
+	:: step(leadsTo(0) && !(moved && isNameRight), probe(0))
 	:: step(leadsTo(1), probe(1))
 	:: step(STALE, failProbe()) /* elsewhere it only takes confirmations away */
 	:: step(!isSent, send())
@@ -282,8 +320,8 @@ active proctype world() {
 	:: step(moved, printf("server 1 loses the record\n"); lose(1))
 	:: step(COPIES && !moved, printf("the record is copied to server 1\n"); copy(0, 1))
 	:: step(RESTORES, printf("server 0 gets that copy back\n"); copy(1, 0))
-	:: step(MOVES && !moved, move())
+	:: step(PROMOTES && !promoted, printf("server 1 is promoted\n"); promoted = 1)
+	:: step(MOVES && !moved && (promoted || !PROMOTES), move())
 	:: step(!has(per_address), printf("a client of a fixed address confirms server 0\n"); confirmOtherwise())
-	:: step(!has(per_kind), printf("a client of an undeclared address confirms server 0 despite a silent replica\n"); confirmOtherwise())
 	od
 }
