@@ -123,14 +123,23 @@ func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
 // hasSlot reports whether slot is in one of the slot ranges of a CLUSTER NODES line.
 func hasSlot(ranges []string, slot int) bool {
 	return slices.ContainsFunc(ranges, func(r string) bool {
-		from, to, isRange := strings.Cut(r, "-")
-		if !isRange {
-			to = from
-		}
-		a, err1 := strconv.Atoi(from)
-		b, err2 := strconv.Atoi(to)
-		return err1 == nil && err2 == nil && a <= slot && slot <= b // skips a migrating slot, such as "[93-<-id]"
+		first, last := parseRange(r)
+		return first <= slot && slot <= last
 	})
+}
+
+// parseRange returns the ends of a slot range. A migrating slot, such as "[93-<-id]", gives an empty range.
+func parseRange(r string) (first, last int) {
+	from, to, isRange := strings.Cut(r, "-")
+	if !isRange {
+		to = from
+	}
+	first, err1 := strconv.Atoi(from)
+	last, err2 := strconv.Atoi(to)
+	if err1 != nil || err2 != nil {
+		return 0, -1
+	}
+	return first, min(last, slotCount-1)
 }
 
 func hasID(masters []BucketOwner, id string) bool {
@@ -173,21 +182,37 @@ func (v *mergedView) countMasters() (all, answered int) {
 	return all, answered
 }
 
-// countUnaddressed returns how many masters have a bucket, but no address. A member forgets the address of another when
+// countUnaddressed returns how many masters have a slot, but no address. A member forgets the address of another when
 // a stranger answers there. An old master that has forgotten all others must not be a majority by itself.
 func (v *mergedView) countUnaddressed() int {
 	masters := make(map[string]bool)
-	for k, owner := range v.Owners {
-		if owner.ID != "" {
-			continue
-		}
-		for e := range v.entries {
-			if _, hasAddr := v.listings[e.id]; !hasAddr && hasSlot(strings.Fields(e.slots), BucketSlot(k)) {
-				masters[e.id] = true
-			}
+	for e := range v.entries {
+		if _, hasAddr := v.listings[e.id]; !hasAddr && v.keepsASlot(e) {
+			masters[e.id] = true
 		}
 	}
 	return len(masters)
+}
+
+// keepsASlot reports whether e has a slot that no master with an address claims in a higher epoch. A replaced master,
+// which an outdated reply still shows with its slots, would otherwise count beside its successor.
+func (v *mergedView) keepsASlot(e nodeEntry) bool {
+	var kept [slotCount]bool
+	mark := func(slots string, isKept bool) {
+		for r := range strings.FieldsSeq(slots) {
+			for slot, last := parseRange(r); slot <= last; slot++ {
+				kept[slot] = isKept
+			}
+		}
+	}
+
+	mark(e.slots, true)
+	for other := range v.entries {
+		if _, hasAddr := v.listings[other.id]; hasAddr && other.epoch > e.epoch {
+			mark(other.slots, false)
+		}
+	}
+	return slices.Contains(kept[:], true)
 }
 
 // hasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so

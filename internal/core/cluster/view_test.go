@@ -52,6 +52,39 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 	require.True(t, v.hasMajority())
 }
 
+func TestView_CountsAMasterWithoutAnAddressWhileItHasASlot(t *testing.T) {
+	const sender = "aaa h:1@2 myself,master - 0 0 3 connected 0-16379\n"
+	const forgotten = "bbb :0@0 master,noaddr - 0 0 5 disconnected "
+	const other = "ccc h:3@4 master - 0 0 "
+	for name, c := range map[string]struct {
+		slots, secondReply string
+		masters            int
+	}{
+		"its slot is no bucket's":       {"16383", "", 2},
+		"it has no slot":                {"", "", 1},
+		"it only imports a slot":        {"[93-<-aaa]", "", 1},
+		"its range is out of bounds":    {"16383-99999999999", "", 2},
+		"two replies show it":           {"16383", other + "4 connected\n" + forgotten + "16382", 2},
+		"it was replaced":               {"16380-16383", other + "6 connected 16380-16383", 2},
+		"two others have its slots":     {"16380-16383", other + "6 connected 16380\nddd h:5@6 master - 0 0 7 connected 16381-16383", 3},
+		"its successor has no address":  {"16383", other + "4 connected\nddd :0@0 master,noaddr - 0 0 6 disconnected 16383", 3},
+		"it has kept one slot":          {"16380-16383", other + "6 connected 16380 16382-16383", 3},
+		"it has replaced the other one": {"16380-16383", other + "4 connected 16380-16383", 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var v mergedView
+			require.NoError(t, v.learn("h:1", sender+forgotten+c.slots))
+			if c.secondReply != "" {
+				require.NoError(t, v.learn("h:3", c.secondReply))
+			}
+
+			masters, _ := v.countMasters()
+			require.Equal(t, c.masters, masters)
+			require.Equal(t, c.masters == 1, v.hasMajority())
+		})
+	}
+}
+
 // A look-up asks a bounded number of nodes, so a majority must not need more.
 func TestView_CountsOnlyBucketOwnersInAHugeCluster(t *testing.T) {
 	const masters = 512
