@@ -79,6 +79,42 @@ func TestTheLockReachesWhatAClusterClientReaches(t *testing.T) {
 	})
 }
 
+// Clients reach the members only at one host, by their ports. That host is on loopback here, as the end of a tunnel is.
+func TestCluster_IsReachedBehindOneLoadBalancer(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	const private, balancer = "127.0.0.1", "localhost"
+	c := locktest.StartCluster(t, 3, 0)
+	require.NoError(t, locktest.OverCluster(t, c, 3).Init(t.Context()))
+
+	var ports []string
+	for _, addr := range c.Addrs() {
+		ports = append(ports, strings.Replace(addr, private, balancer, 1))
+	}
+
+	refused := func(context.Context) error { return syscall.ECONNREFUSED }
+	silent := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+	for name, row := range map[string]struct {
+		listed []string
+		fail   func(context.Context) error
+	}{
+		"one port is listed, and the members refuse":       {ports[:1], refused},
+		"one port is listed, and the members are silent":   {ports[:1], silent},
+		"all ports are listed, and the members refuse":     {ports, refused},
+		"all ports are listed, and the members are silent": {ports, silent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if host, port, _ := net.SplitHostPort(addr); host == balancer {
+					return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(private, port))
+				}
+				return nil, row.fail(ctx)
+			}
+			reachesAllMasters(t, &redis.ClusterOptions{Addrs: row.listed, Dialer: dial})
+		})
+	}
+}
+
 // reachesAllMasters requires a lock at the first try, a scan, and a subscription for each vote.
 func reachesAllMasters(t *testing.T, opt *redis.ClusterOptions) {
 	t.Helper()

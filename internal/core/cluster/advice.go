@@ -13,6 +13,9 @@ import (
 
 // This file explains to the user why a lookup has failed, and what to do. It decides no lookup.
 
+// announceSettings names the settings for a member's address. The IP address also redirects the Cluster's own traffic.
+const announceSettings = "(cluster-announce-hostname, or cluster-announce-ip if the members can use that address too)"
+
 // noMajorityError returns an error that says why the lookup has failed, and what to do.
 func (r *replies) noMajorityError() error {
 	v := r.view()
@@ -27,7 +30,7 @@ func (r *replies) noMajorityError() error {
 		masters, answered := v.countMasters()
 		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot", answered, masters)
 		_, do = diag.Causes(r.failuresOf(diag.ErrConfig, errOtherCluster)) // such as a certificate that lacks the announced IP address
-		do = cmp.Or(do, "start the others, or let them announce addresses that clients reach (cluster-announce-ip)")
+		do = cmp.Or(do, "start the others, or let them announce addresses that clients reach "+announceSettings)
 	case len(r.failuresOf(errNoSlots)) > 0:
 		text = "the Cluster has no slots yet"
 		if len(r.failuresOf(errNoSlots)) == len(r.failed) {

@@ -72,7 +72,7 @@ func (d *bucketDialer) dialOwner(ctx context.Context, queued node.Queued) (*buck
 
 	explain := func(err error) error {
 		err = diag.AmongPeers(diag.ClusterRefusal(err)) // the members that have named the owner have answered
-		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", err)
+		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach "+announceSettings, err)
 	}
 	// After a success, bucketConn.Close gives up this reference.
 	master := o.retain(owner.Addr)

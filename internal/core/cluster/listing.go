@@ -32,7 +32,7 @@ type listing struct {
 func newListing(fields []string, addr, asked string) listing {
 	byIP, _ := nodeAddr(fields[addrField], asked, false)
 	byName, _ := nodeAddr(fields[addrField], asked, true)
-	l := listing{route: route{fields[idField], [2]string{byIP, byName}}, addr: addr, isFailing: strings.Contains(fields[flagsField], "fail")}
+	l := listing{route: route{id: fields[idField], addrs: [2]string{byIP, byName}}, addr: addr, isFailing: strings.Contains(fields[flagsField], "fail")}
 
 	switch {
 	case hasFlag(fields, "myself"):
@@ -44,6 +44,8 @@ func newListing(fields []string, addr, asked string) listing {
 	}
 	return l
 }
+
+func (l listing) port() string { return l.addr[strings.LastIndexByte(l.addr, ':')+1:] }
 
 // addListing records l, unless the member has a line that is as good.
 func (v *mergedView) addListing(l listing) {
@@ -68,10 +70,20 @@ func (v *mergedView) applyListings() {
 		}
 	}
 
-	// A member that the Cluster flags as failing yields to one that has taken over its address.
+	// A member that the Cluster flags as failing yields to one that has taken over its port or its address.
+	ports := make(map[string]bool)
+	working := make(map[string]int) // by port
+	for _, l := range v.listings {
+		ports[l.port()] = true
+		if !l.isFailing {
+			working[l.port()]++
+		}
+	}
+
 	v.routes = make(map[string]route)
 	for _, id := range v.listed {
 		l := v.listings[id]
+		l.hasOwnPort = len(ports) > 1 && working[l.port()] <= 1
 		if _, isTaken := v.routes[l.addr]; !isTaken || !l.isFailing {
 			v.routes[l.addr] = l.route
 		}

@@ -17,15 +17,17 @@ import (
 )
 
 // This file finds an address at which this client reaches a member. go-redis dials the IP address or the host name,
-// whichever CLUSTER SLOTS shows, and replaces a loopback address with the host that it has asked. A user's ACL need not
-// allow CLUSTER SLOTS, and a client need not reach what that prefers. So all these addresses are tried, and the node ID
-// shows which of them leads to the member. Outside this file a member has one address, the one that the view shows.
+// whichever CLUSTER SLOTS shows, and replaces a loopback address or a missing one with the host that it has asked. A user's
+// ACL need not allow CLUSTER SLOTS, and a client need not reach what that prefers. So all these addresses are tried, and the
+// node ID shows which of them leads to the member. Outside this file a member has one address, the one that the view shows.
 // That has its IP address, or its host name if TLS certificates need that (Cluster.NeedsHostnames).
 
 // route is what a member announces of itself.
 type route struct {
 	id    string
 	addrs [2]string // with its IP address and with its host name; the same twice if it has no name
+
+	hasOwnPort bool // its port tells it apart from the other members
 }
 
 // routes remembers how to reach the members, by their addresses in a view. The zero value is ready for use.
@@ -105,12 +107,14 @@ func (r *routes) candidates(member string, given []string) candidates {
 	}
 
 	all := []string{cmp.Or(r.reached[member], member), known.addrs[0], known.addrs[1]}
-	// A member that announces a loopback address may run on one of the configured hosts.
-	if ip, port, _ := net.SplitHostPort(known.addrs[0]); isLoopback(ip) {
-		for _, addr := range given {
-			if host, _, _ := net.SplitHostPort(addr); !isLoopback(host) {
-				all = append(all, net.JoinHostPort(host, port))
-			}
+	// A configured host may run a member that announces a loopback address, or be a load balancer with a port for each
+	// member. Other members get no such candidate, since a choice costs a round trip.
+	ip, port, _ := net.SplitHostPort(known.addrs[0])
+	for _, addr := range given {
+		host, _, _ := net.SplitHostPort(addr)
+		mayRunThere := isLoopback(ip) && !isLoopback(host)
+		if mayRunThere || known.hasOwnPort {
+			all = append(all, net.JoinHostPort(host, port))
 		}
 	}
 

@@ -131,7 +131,7 @@ func TestAFailedMemberYieldsItsAddress(t *testing.T) {
 	for _, text := range []string{failed + successor, successor + failed} {
 		var v mergedView
 		require.NoError(t, v.learn("h:1", text))
-		require.Equal(t, route{"bbb", [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])
+		require.Equal(t, route{id: "bbb", addrs: [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])
 	}
 }
 
