@@ -236,6 +236,10 @@ const replicaGoneAfter = 5 * time.Second
 
 // hasLostReplica reports whether a replica may ever have left the server. Each link to a replica begins with one
 // synchronization, so none has ended if there are as many links as synchronizations.
+//
+// Valkey's dual-channel replication counts one synchronization as both a full and a partial one. INFO does not show that
+// setting, so without it a partial resynchronization passes too. A promoted replica has a new replication ID, and returns
+// by a full one. sync_full alone would miss each replica that has started from a snapshot.
 func hasLostReplica(replication, stats infoText) bool {
 	// Without sync_full the server hides its statistics, and cannot show that no replica has left. A silent replica may
 	// have left although it is still listed.
@@ -247,7 +251,21 @@ func hasLostReplica(replication, stats infoText) bool {
 	if links == 0 && replication.text("repl_backlog_active") == "1" { // CONFIG RESETSTAT leaves the backlog
 		return true
 	}
-	return stats.number("sync_full")+stats.number("sync_partial_ok") != links
+
+	// Redis 8 lists a returning replica before it counts the synchronization, which begins on a second connection.
+	if bytes.Contains(replication, []byte("state=wait_bgsave")) {
+		return true
+	}
+
+	// With a former ID, the partial synchronization may have been a replica's first, and the full one its return.
+	full := stats.number("sync_full")
+	partial := stats.number("sync_partial_ok")
+	settled := int64(bytes.Count(replication, []byte("type=replica"))) // only on Valkey, and not while a replica has two links
+	isEachCountedTwice := settled == links && full == links && partial == links
+	if isEachCountedTwice && formerID(replication) == "" {
+		return false
+	}
+	return full+partial != links
 }
 
 // writeIdentify appends the commands of an Identify call.

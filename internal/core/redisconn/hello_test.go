@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -104,4 +105,63 @@ func TestALostReplicaShowsInINFO(t *testing.T) {
 	} {
 		require.Equal(t, lost, hasLostReplica(infoText(info), infoText(info)), info)
 	}
+}
+
+func TestLostReplica_AllowsForASecondChannel(t *testing.T) {
+	const (
+		valkey = "connected_slaves:1\nslave0:state=online,offset=9,lag=0,type=replica\n"
+		redis8 = "connected_slaves:1\nslave0:state=online,offset=9,lag=0\n"
+
+		loading = "connected_slaves:2\nslave0:state=send_bulk,type=rdb-channel\nslave1:state=bg_transfer,type=main-channel\n"
+		waiting = "connected_slaves:1\nslave0:state=wait_bgsave,offset=0,lag=0\n"
+	)
+	for name, c := range map[string]struct {
+		info string
+		lost bool
+	}{
+		"one synchronization on two channels":    {valkey + "sync_full:1\nsync_partial_ok:1", false},
+		"one synchronization on one channel":     {valkey + "sync_full:1\nsync_partial_ok:0", false},
+		"a second full synchronization":          {valkey + "sync_full:2\nsync_partial_ok:1", true},
+		"a replica that began with a snapshot":   {valkey + "sync_full:1\nsync_partial_ok:2", true},
+		"the first link may have been partial":   {valkey + "sync_full:1\nsync_partial_ok:1\nmaster_replid2:4ed6032a", true},
+		"Redis counts no synchronization twice":  {redis8 + "sync_full:1\nsync_partial_ok:1", true},
+		"a returning replica has two links":      {loading + "sync_full:2\nsync_partial_ok:2", true},
+		"a returning replica is not counted yet": {waiting + "sync_full:1\nsync_partial_ok:0", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			require.Equal(t, c.lost, hasLostReplica(infoText(c.info), infoText(c.info)))
+		})
+	}
+}
+
+func TestLostReplica_ShowsOnlyAfterAPromotion_OnEachVersion(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0"}})
+	master := redistest.Admin(t, servers[0])
+	replica := redistest.Admin(t, servers[1])
+	for _, admin := range []*redis.Client{master, replica} {
+		_ = admin.ConfigSet(t.Context(), "dual-channel-replication-enabled", "yes") // only Valkey has it; Redis 8 uses two by default
+	}
+
+	conn, err := New(&redis.Options{Addr: servers[0].Addr()}).Dial(t.Context(), 5*time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+	hasLost := func() bool { return redistest.Do(t, conn, backend.Call{Op: backend.Hello})[0].Facts.LostReplica }
+
+	follow := func() {
+		host, port, _ := net.SplitHostPort(servers[0].Addr())
+		require.NoError(t, replica.Do(t.Context(), "replicaof", host, port).Err())
+		require.Eventually(t, func() bool {
+			isUp := redistest.Info(replica.Info(t.Context(), "replication").Val(), "master_link_status") == "up"
+			links := master.Info(t.Context(), "replication").Val()
+			return isUp && redistest.Info(links, "connected_slaves") == "1" && strings.Contains(links, "state=online")
+		}, redisproc.Patience, 10*time.Millisecond)
+	}
+
+	follow()
+	require.False(t, hasLost())
+
+	require.NoError(t, replica.Do(t.Context(), "replicaof", "no", "one").Err())
+	follow()
+	require.True(t, hasLost())
 }

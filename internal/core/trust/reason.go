@@ -36,7 +36,7 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 	case seal.Stale:
 		return WhyStale(got.Replid, r.Replid)
 	case seal.Ours:
-		return "it is the master again after a failover, and does not know which locks the other master granted"
+		return "another master may have granted locks in its place, which cannot be ruled out after a failover or a resharding"
 	case seal.Missing, seal.Foreign:
 	}
 	return whyNoSeal
