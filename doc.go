@@ -25,8 +25,8 @@
 //
 // # Deployments
 //
-// One node is enough; three independent nodes survive the failure of one. A [Node] is a plain server ([Client],
-// [Master]), a [Sentinel] group, one of the votes on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
+// One node is enough; three independent nodes survive the failure of one. A [Node] is a server or managed primary
+// ([Client], [Master], [Endpoint]), a [Sentinel] group, or one of the votes on a Redis [Cluster]. [ParseNodes]
 // creates nodes from URLs, and [FromEnv] creates a [Locker] from environment variables.
 //
 // # First start

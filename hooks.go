@@ -27,13 +27,14 @@ type Hooks struct {
 	// Released is called when Release has succeeded or failed, and when Ticket has turned a lease into a ticket.
 	Released func(ctx context.Context, e ReleaseEvent)
 	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back. A server refuses
-	// them if it is full, cannot save, lacks replicas or is busy with a script. A quarantine alone does not count.
+	// them if it is full, cannot save, lacks replicas or is busy with a script. It is also called when the node loses its vote
+	// because another server may grant the same locks, as beside a silent replica. A quarantine alone does not count.
 	NodeDown func(e NodeEvent)
 	// NodeUp is called when a node that was down is back. A Locker without calls and leases may notice that some seconds late.
 	NodeUp func(e NodeEvent)
-	// OtherServers is called when another client is found to use other servers, so that both clients may hold the
-	// same lock. It is also called when an address of a Cluster or a Sentinel group leads to another deployment. It is
-	// called at most once a minute while the mismatch lasts.
+	// OtherServers is called when another client is found to use other servers. Only the servers that both use count
+	// from then on. It is also called when an address leads to several servers, or that of a Cluster or a Sentinel group
+	// to another deployment. It is called at most once a minute while the mismatch lasts.
 	OtherServers func(e OtherServersEvent)
 }
 

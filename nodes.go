@@ -49,7 +49,7 @@ func NodeOver(d backend.Dialer) Node {
 //	redis://user:password@host:port/db           the same, with credentials and a database
 //	rediss://user:password@host:port/db?…        the same over TLS
 //	unix:///path/to/socket?db=1                  a Redis master on a Unix socket
-//	redis+endpoint://host:port/db                an Endpoint: an address that follows a failover
+//	redis+endpoint://host:port/db                an Endpoint: a primary that hides its replicas
 //	rediss+endpoint://host:port/db?…             the same over TLS
 //	redis+sentinel://h1:26379,h2,h3/name?db=1    a Sentinel group by master name, one vote; default port 26379
 //	redis+sentinel://h1:26379,h2,h3/name/1       the same, with the database in the path
@@ -135,10 +135,19 @@ func parseNode(url string) ([]Node, error) {
 // "redlock" by default; a server that refuses it is used without a client name. The Locker has its own timeouts and
 // pools (see [WithNodeTimeout]).
 //
-// The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
-// or was promoted, the Locker therefore opens a new connection every 2 to 5 s while the node is in use, and otherwise every
-// 15 s. It leaves the server when such a connection reaches another writable master. A connection that fails costs no
-// vote, so two holders remain possible in some failovers, which docs/assumptions.md lists. [Endpoint] is the stricter form.
+// The address may come to lead to another server, as that of a managed primary does. So a vote needs a new connection that
+// has reached the server at most 2 s earlier. A busy Locker opens one every 1.3 s in the background, and a call after a rest
+// waits for one. The node does not vote while new connections fail, as at maxclients.
+//
+// Nor does it vote while INFO replication shows a replica that has been silent for 5 s, which may have been promoted. That
+// lasts until the replica is back or the server drops it (repl-timeout, 60 s).
+//
+// A promoted replica may lack locks that its master had granted, so it gets the long quarantine
+// (docs/quarantine.md#quarantine-lengths). That is shorter once the old master reports that it is a replica, which also lets
+// existing leases continue. It ends at once if the new master provably has every lock that the old one granted.
+//
+// Set min-replicas-to-write if you can, and restart a replaced server before the address leads back to it.
+// docs/assumptions.md lists the failovers that allow two holders otherwise. Use [Endpoint] if the service hides its replicas.
 func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
@@ -229,9 +238,8 @@ func Universal(c redis.UniversalClient) []Node {
 //	several Addrs, or IsClusterMode    a Cluster, three votes
 //	otherwise                          a Master
 //
-// Several Addrs are therefore never independent masters. List those with [Master] or [ParseNodes], and a managed
-// primary with [Endpoint]. opt is copied, without read routing (ReadOnly, RouteByLatency, RouteRandomly). [New] reports
-// invalid options.
+// Several Addrs are therefore never independent masters. List those with [Master] or [ParseNodes]. opt is copied,
+// without read routing (ReadOnly, RouteByLatency, RouteRandomly). [New] reports invalid options.
 func UniversalOptions(opt *redis.UniversalOptions) []Node {
 	if opt == nil {
 		return []Node{Master(nil)}

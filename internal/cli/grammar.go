@@ -13,7 +13,7 @@ import (
 // grammar declares the global flags and the commands for kong. The first sentence of a command's help is its line in
 // the list of commands; its examples are in cmd_help_examples.go.
 type grammar struct {
-	Nodes       []string `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. The URLs are redis://host, rediss://host (TLS), unix:///path, redis+endpoint://host (a managed primary, or another address that fails over), redis+sentinel://h1,h2/name (Sentinel) and redis+cluster://h1,h2?votes=3 (Cluster)." placeholder:"URL" sep:"none"`
+	Nodes       []string `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. The URLs are redis://host, rediss://host (TLS), unix:///path, redis+endpoint://host (a managed primary that hides its replicas), redis+sentinel://h1,h2/name (Sentinel) and redis+cluster://h1,h2?votes=3 (Cluster)." placeholder:"URL" sep:"none"`
 	TTL         duration `help:"How long a lock lasts without renewal. The lock of a crashed holder is free after this time. The TTL may exceed the max TTL." default:"10s" placeholder:"10s"`
 	MaxTTL      duration `help:"The longest time for which a holder goes on without a renewal, whatever its TTL. A server that has lost its data is in quarantine, and does not vote, for a little longer than this. All clients need the same value." default:"10s" placeholder:"10s" name:"max-ttl"`
 	Prefix      string   `help:"The prefix of the locks' keys. All clients need the same value." default:"lock:" placeholder:"lock:"`
