@@ -87,7 +87,7 @@ func ExampleUniversal_cluster() { //nolint:testableexamples // needs servers
 	defer locker.Close()
 }
 
-// The address of a managed primary leads to another server after a failover. Endpoint declares that.
+// A service may hide the replicas of its primary. Endpoint then takes any new server for a promoted one.
 func ExampleEndpoint_managedPrimary() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClient(&redis.Options{Addr: "primary.example.com:6379"})
 	defer rdb.Close()

@@ -52,6 +52,7 @@ type leaseDriver struct {
 	handles         handles                 // the Leases that share this token
 	maxHold         time.Duration           // the current holder's max hold; 0 if none
 	lengthenedIn    uint32                  // the extend round that has lengthened the keys in the background; 0 if none
+	neededBy        time.Duration           // monotonic: by when the last round needed its answers (recordRenewal)
 	renew           bool
 	result          protocol.ReleaseOutcome
 	abandoned       bool // the Lease has become unreachable

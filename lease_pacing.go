@@ -50,7 +50,8 @@ func (ld *leaseDriver) extendTimeout() time.Duration {
 // for a silent connection as that time comes near. ld.mu must be held.
 func (ld *leaseDriver) recordRenewal(now clock.Moment) {
 	if s := &ld.state; s.Phase == protocol.Held && s.InFlight {
-		ld.l.nodes.Deployment.Demand.RecordRenewal(s.Validity.End()-s.Margin(), now.Mono)
+		ld.neededBy = s.Validity.End() - s.Margin()
+		ld.l.nodes.Deployment.Demand.RecordRenewal(ld.neededBy, now.Mono)
 	}
 }
 

@@ -117,6 +117,8 @@ func (ld *leaseDriver) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx e
 	if outcome == protocol.ExtendFailed {
 		ld.l.renewalFailed.Store(true)
 		err = ld.extendError()
+	} else {
+		ld.l.nodes.Deployment.Demand.RecordRenewed(ld.neededBy)
 	}
 	s.ExtendErr = err
 	ld.wakeExtenders()

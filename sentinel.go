@@ -95,29 +95,14 @@ func SentinelTLS(c *tls.Config) SentinelOption {
 // sentinelBuffer is the buffer size of a connection to a sentinel. It is small, since sentinels send short replies.
 const sentinelBuffer = 4 << 10
 
-// Endpoint returns the Node for an address that leads to the promoted replica after a failover: the primary
-// endpoint of a managed Redis (ElastiCache without cluster mode, Memorystore, Azure Cache), a floating IP
-// address, or a proxy in front of a master and its replicas. [Master] follows such an address too, but keeps voting while
-// it cannot see where the address leads. Endpoint stops then. For a client, write Endpoint(rdb.Options()).
+// Endpoint returns the Node for a managed primary whose service hides its replicas in INFO replication. A promoted replica
+// then looks like a restarted server, while the old master may still grant locks. So an Endpoint is a [Master] whose first
+// start, restart or flush costs the long quarantine too (docs/quarantine.md#quarantine-lengths). For a client, write
+// Endpoint(rdb.Options()).
 //
-// The node votes as a [Sentinel] group does, but the master is the server that the address leads to. To confirm it, the
-// Locker opens a new connection before use, and every 2 s while the node is in use. It drops its connection to the old
-// master if a new one reaches another server, or if no new connection has reached that master for 6 s. A master that
-// refuses writes for lack of replicas replaces no other.
-//
-// A promoted replica may lack locks that its master had granted, so it does not vote until they have expired. That
-// is the long quarantine (docs/quarantine.md#quarantine-lengths), since the old master may still grant locks to clients
-// that reach it. A restart causes the same quarantine. It is shorter once the old master reports that it is a replica,
-// and ends at once if the new master provably has every lock that the old one granted. Existing leases continue
-// meanwhile if the old master confirms that it is no longer a master, as after a manual failover. The Locker asks it
-// over a spare connection, or at the address that the new master lists for it. Restart a replaced server before the
-// address leads back to it.
-//
-// If INFO replication shows a replica that has been silent for 5 s, that replica may have been promoted. The node then
-// does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full output buffer
-// makes the server drop the replica sooner, a Locker that saw the silence waits for the rest of the minute. With
-// min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows it.
-// docs/assumptions.md lists the failovers that allow two holders without that setting.
+// That quarantine also tolerates a move to an empty server or a copy that reaches the clients up to 6 s apart. And it lets
+// a new connection confirm the server for 6 s, so a busy Locker opens one only every 2 s. Give all clients of an address the
+// same form.
 //
 // Endpoint uses opt as [Master] does.
 func Endpoint(opt *redis.Options) Node {
@@ -126,8 +111,6 @@ func Endpoint(opt *redis.Options) Node {
 		return n
 	}
 
-	// An endpoint is a group without sentinels: the address itself says which server is the master.
-	d := n.dialer
-	n.dialer = &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
+	n.dialer = sentinel.Endpoint{Dialer: n.dialer}
 	return n
 }

@@ -74,7 +74,7 @@ func New(pools ...redis.Pool) *Redsync {
 	return r
 }
 
-// Address returns a pool for an address. Use it for Sentinel groups and managed primaries, and with client libraries
+// Address returns a pool for an address. Use it for Sentinel groups and endpoints, and with client libraries
 // that have no pool here, such as go-redis v8 or redigo. The syntax is that of [redlock.ParseNodes], for example
 // "localhost:6379" or "rediss://user:password@host:6379/2".
 func Address(address string) redis.Pool {

@@ -36,8 +36,8 @@ type Settings struct {
 	// several Addrs, and otherwise one server.
 	Redis *redis.UniversalOptions
 
-	// ManagedPrimary says that the one address in Redis leads to another server after a failover, as the primary
-	// endpoint of a hosted service does.
+	// ManagedPrimary says that the one address in Redis is the primary endpoint of a hosted service that hides its
+	// replicas. One that shows them needs no setting.
 	ManagedPrimary bool
 
 	// Addresses gives the lock its own servers in place of Redis, such as three independent ones.

@@ -57,7 +57,7 @@ func TestNewLocker_ReplacesADroppedConnectionBeforeTheGracePeriod(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		const grace = locktest.DefaultTTL / 2
 		mems := locktest.InitialisedNodes(t, 1)
-		mems[0].ShowClients(1000)
+		mems[0].ShowLockers(1000)
 
 		a := &app{flags: &grammar{TTL: duration(locktest.DefaultTTL), MaxTTL: duration(locktest.DefaultTTL), Prefix: config.DefaultPrefix}}
 		l, err := (&runCmd{Grace: duration(grace)}).newLocker(a, []redlock.Node{redlock.NodeOver(mems[0].Dialer())}, locktest.NoLog)

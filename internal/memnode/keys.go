@@ -2,6 +2,7 @@ package memnode
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,8 @@ import (
 
 func cmdGet(c client, args []string) (backend.Value, error) {
 	switch e, ok := c.get(args[0]); {
+	case c.lockers > 0 && strings.HasSuffix(args[0], backend.CountSuffix):
+		return text(fmt.Sprintf("c1|%d|%d|0", c.micros/backend.CountPeriod.Microseconds(), c.lockers)), nil
 	case !ok:
 		return null, nil
 	case e.other != "" || e.set != nil:

@@ -64,6 +64,7 @@ type Node struct {
 	policy    string
 	snapshots bool // INFO reports no append-only file
 	clients   int  // how many INFO reports
+	lockers   int  // of ShowLockers
 
 	subscriptions map[string][]*subscription // by channel; guarded by mu
 }
@@ -244,6 +245,14 @@ func (n *Node) ShowClients(clients int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.clients = clients
+}
+
+// ShowLockers makes the node show so many clients, and count them all as Lockers.
+func (n *Node) ShowLockers(lockers int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clients = lockers
+	n.lockers = lockers
 }
 
 // Connections returns how many connections the node has accepted so far, and how many of them are open.

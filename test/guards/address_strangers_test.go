@@ -222,21 +222,34 @@ func scenarioAddressLeadsToAnotherMaster(t *testing.T) (violation string) {
 	return violation
 }
 
-// scenarioFailsOnStranger: a plain address has led to the server of an application with other settings, and is right again.
-func scenarioFailsOnStranger(t *testing.T) (violation string) {
+// scenarioWaitsOnStranger: an address has led to an empty server, and is right again while the client waits for that one's quarantine.
+func scenarioWaitsOnStranger(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
-		stranger := memnode.New("stranger", nil)
-		require.NoError(t, locktest.OverAddress(t, stranger.Dialer(), redlock.WithMaxTTL(time.Minute)).Init(t.Context()))
-		p := locktest.NewUndeclared(t)
-		p.One.Lead(stranger)
+		p := locktest.NewAddress(t)
+		p.One.Lead(memnode.New("stranger", nil))
 		_, err := p.A.TryAcquire(t.Context(), "x")
-		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
 
 		p.One.Lead(p.Old)
-		time.Sleep(nodeset.ListsEvery)
-		if _, err := p.A.TryAcquire(t.Context(), "x"); err != nil {
-			violation = "the client fails although its address is right again"
-		}
+		time.Sleep(trust.ConfirmationTTL)
+		_, err = p.A.TryAcquire(t.Context(), "x")
+		violation = violationIf(err != nil, "the client fails although its address is right again")
+	})
+	return violation
+}
+
+// scenarioAbandoned: the name is pointed at the other Cluster for good, while ours runs on.
+func scenarioAbandoned(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNeighbours(t)
+		first, err := n.runningClient(seedName).Acquire(t.Context(), n.lock)
+		require.NoError(t, err)
+
+		n.Lead(seedName, n.other, 0)
+		time.Sleep(locate.LeaveInDoubtAfter + 2*nodeset.ListsEvery)
+		_, err = n.newClient(seedName).Acquire(t.Context(), n.lock)
+		require.NoError(t, err)
+		violation = violationIf(first.Err() == nil, "two hold the lock")
 	})
 	return violation
 }

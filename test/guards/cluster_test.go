@@ -161,6 +161,24 @@ func scenarioForcedFailover(t *testing.T) string { return forcedFailover(t, 1, 3
 // elect its successor have slots without a bucket.
 func scenarioLopsided(t *testing.T) string { return forcedFailover(t, 3, 1, 1, 2) }
 
+// scenarioLoneMaster: the only master is cut off together with the holder, and its replica is promoted.
+func scenarioLoneMaster(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(2, 1)
+		side := &clusterSide{FakeCluster: f}
+		holder := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
+		require.NoError(t, holder.Init(t.Context()))
+		first := awaitLock(t, holder)
+
+		side.cut.Store(true)
+		f.Mems[0].Cut(true)
+		f.FailOver(0, 1, 9, 1)
+		awaitLock(t, locktest.OverFake(t, f.Votes(1, 1), locktest.NoLog))
+		violation = violationIf(first.Err() == nil, "two holders, since nothing told the only master's client of the failover")
+	})
+	return violation
+}
+
 // forcedFailover replaces master 0 while client b is cut off together with it. Both clients then try for one lock for 20 s.
 func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation string) {
 	synctest.Test(t, func(t *testing.T) {

@@ -76,11 +76,13 @@ func scenarioSlowWord(*testing.T) (violation string) {
 	members := trust.NewMembership(seal.NewSettings([]string{"group"}, seal.Strict, locktest.DefaultPrefix, time.Second))
 	n := trust.NewState(members, trust.Config{Kind: trust.Sentinel})
 	a, b := trust.OldMaster{Addr: "a", ID: "1"}, trust.OldMaster{Addr: "b", ID: "2"}
-	n.RecordReplaced(a, b.ID)
+	name := func(m trust.OldMaster) { n.Confirm(trust.Confirmation{Addr: m.Addr, ID: m.ID}, trust.Arrival{}) }
+	name(a)
+	name(b)
 	n.BeginQueries(clock.Instant{})
 
-	n.RecordReplaced(b, a.ID)
-	n.RecordReplaced(a, b.ID)
+	name(a)
+	name(b)
 	n.EndQuery(a, true)
 
 	if stillInDoubt := n.BeginQueries(clock.Instant{Mono: time.Hour}); !slices.Contains(stillInDoubt, a) {

@@ -283,7 +283,9 @@ func (d wayDialer) carry(calls []backend.Call, replies []backend.Reply, next loc
 	if d.cut.Load() {
 		return io.EOF
 	}
-	time.Sleep(time.Duration(d.long.Load()))
+	if calls[0].Op != backend.Identify { // a probe
+		time.Sleep(time.Duration(d.long.Load()))
+	}
 	return next(calls, replies)
 }
 

@@ -2,6 +2,7 @@ package guards_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -217,4 +220,29 @@ func TestSimulationLists(t *testing.T) {
 		violation, log := playLists(t, seed)
 		require.Empty(t, violation, "seed %d: %v", seed, log)
 	}
+}
+
+// scenarioOtherList: two busy clients differ in one server of three, and each cannot write to one of the two that they share.
+func scenarioOtherList(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(4)
+		a, b := locktest.NewListHost(t, locktest.NodesAt(mems, 0, 1, 2)), locktest.NewListHost(t, locktest.NodesAt(mems, 1, 3, 0))
+		for name, host := range map[string]*locktest.ListHost{"a": a, "b": b} {
+			lease, err := host.Acquire(t.Context(), name)
+			require.NoError(t, err)
+			defer func() { require.NoError(t, lease.Release(t.Context()), "the shared servers are a quorum") }()
+		}
+		time.Sleep(time.Minute)
+
+		tryWithout := func(host *locktest.ListHost, server *memnode.Node) *redlock.Lease {
+			defer server.Refuse(backend.Acquire, nil)
+			defer synctest.Wait()
+			server.Refuse(backend.Acquire, errors.New("ERR lost"))
+			lease, _ := host.TryAcquire(t.Context(), "x", redlock.WithoutRenewal())
+			return lease
+		}
+		first, second := tryWithout(a, mems[1]), tryWithout(b, mems[0])
+		violation = violationIf(first != nil && second != nil, "two lists grant the lock")
+	})
+	return violation
 }

@@ -26,7 +26,7 @@ var offPath = []mutant.Mutant{
 	"SilentIsCalm", "UnlockAtQuorum", "LedgerStays", "RaceUnawaitedRelease",
 
 	// A lease is lost, or a client gets none.
-	"SlowRepair", "NoSpare", "ColdLedger", "MisledForGood", "FailsUnprobed", "NoSpread",
+	"SlowRepair", "ColdLedger", "MisledForGood", "NoSpread",
 	"HastyBurial", "NobodyGoesOn", "AllGoOn", "FightsReservations",
 
 	// A waiter is late, or out of turn.
@@ -46,7 +46,7 @@ var offPath = []mutant.Mutant{
 	"BreakRestored", "LedgerUnread",
 
 	// A report or a warning is wrong.
-	"OwnDeleteIsLoss", "ExpiryIsLoss", "AnyRepeatExcused", "RestartExcused", "BareLossWaits", "SilenceSaysNo", "ListsUnsaid", "ListsUndated",
+	"OwnDeleteIsLoss", "ExpiryIsLoss", "AnyRepeatExcused", "RestartExcused", "BareLossWaits", "SilenceSaysNo",
 
 	// A server is burdened, or a call or Close misbehaves.
 	"KillsStrangers", "SealAtOnce", "RaceIdlePipeline", "RaceUnqueuedLease", "RaceLockedBackoff",

@@ -25,7 +25,7 @@ const (
 )
 
 func scenarioRestartedServer(t *testing.T) string {
-	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Address, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.restartsWithoutLock(s.a)
 		return s.client(s.a, 1)
@@ -33,7 +33,7 @@ func scenarioRestartedServer(t *testing.T) string {
 }
 
 func scenarioReplicaMeanwhile(t *testing.T) string {
-	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Address, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.a.Restore(s.early)
 		return s.client(s.a, 1)
@@ -41,7 +41,7 @@ func scenarioReplicaMeanwhile(t *testing.T) string {
 }
 
 func scenarioRestartBehindProxy(t *testing.T) string {
-	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Address, func(s *shard) *redlock.Locker {
 		rival := locktest.Through(s.t, s.servers[:1], func(_ int, calls []backend.Call, replies []backend.Reply, _ locktest.Run) error {
 			return s.a.Exec(s.a.NewSession(), calls, replies)
 		}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
@@ -53,7 +53,7 @@ func scenarioRestartBehindProxy(t *testing.T) string {
 }
 
 func scenarioPolicySetRight(t *testing.T) string {
-	return playPause(t, trust.Plain, func(s *shard) *redlock.Locker {
+	return playPause(t, trust.Address, func(s *shard) *redlock.Locker {
 		s.grants(s.a, 1)
 		s.evicts(s.a, lockKey)
 		s.a.SetMaxMemory(0, "noeviction")
@@ -115,7 +115,7 @@ func scenarioEvictedQuarantine(t *testing.T) string {
 // The master whose seal was copied is not the only one to wait for.
 
 func scenarioTookOverFromAnother(t *testing.T) string {
-	return playPause(t, trust.Endpoint, func(s *shard) *redlock.Locker {
+	return playPause(t, endpoint, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		unsealed := s.b.Snapshot()
 		s.goesOn(s.b, 2)
@@ -254,7 +254,7 @@ func scenarioStillMaster(t *testing.T) string {
 // It has, and the new master lacks a lease all the same.
 
 func scenarioOwnHistory(t *testing.T) string {
-	return playPause(t, trust.Endpoint, func(s *shard) *redlock.Locker {
+	return playPause(t, endpoint, func(s *shard) *redlock.Locker {
 		s.a.TakeOver(s.early)
 		s.grants(s.a, 2)
 		s.a.Demote()
@@ -367,17 +367,20 @@ func (s *shard) client(master *memnode.Node, epoch int64, opts ...redlock.Option
 			s.sentinels.Since(s.beginningOf(epoch))
 		}
 		return locktest.OverGroup(s.t, s.sentinels, opts...)
-	case trust.Endpoint:
+	case endpoint:
 		return locktest.OverEndpoint(s.t, openEndpoint{master.Dialer(), s.servers}, opts...)
 	case trust.Bucket:
 		s.members = locktest.NewFakeCluster(len(s.servers), 1)
 		s.members.Mems = s.servers
 		s.members.Give(s.members.Those(0), at, epoch)
 		return locktest.OverFake(s.t, s.members.Votes(1, at), opts...)
-	case trust.Plain:
+	case trust.Address:
 	}
 	return locktest.OverFake(s.t, []redlock.Node{redlock.NodeOver(master.Dialer())}, opts...)
 }
+
+// endpoint stands for an address that is given as an Endpoint.
+const endpoint = trust.Bucket + 1
 
 // openEndpoint is an address whose replicas can be reached.
 type openEndpoint struct {

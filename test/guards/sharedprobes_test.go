@@ -27,14 +27,16 @@ import (
 const (
 	turnPause     = 300 * time.Millisecond // after which the record grants the next turn
 	clockStep     = 20 * time.Second       // longer than the heir's quarantine
-	hugeCrowd     = 5000                   // connections, at which a client probes by itself only after minutes
-	ownProbeEvery = 15 * time.Second       // at the latest, with trust.ShareFrom connections
+	hugeCrowd     = 5000                   // Lockers, at which a client probes by itself only after minutes
+	ownProbeEvery = 15 * time.Second       // at the latest, in a smallCrowd
+	smallCrowd    = 250
 )
 
 // crowd is a master with many clients, and its replica.
 type crowd struct {
 	t         *testing.T
 	old, heir *memnode.Node
+	lockers   int
 }
 
 // crowdClient is a Locker, and the address as it sees it.
@@ -43,12 +45,12 @@ type crowdClient struct {
 	address *locktest.MovingAddress
 }
 
-// crowdRoute is how a client reaches the master. The zero value is the declared endpoint.
+// crowdRoute is how a client reaches the master. The zero value is an Endpoint.
 type crowdRoute struct {
 	*locktest.MovingAddress
-	name         string // of another address of the same server
-	isUndeclared bool
-	report       *backend.Call // if set, it gets the client's report, and the server does not
+	name       string // of another address of the same server
+	isHostPort bool
+	report     *backend.Call // if set, it gets the client's report, and the server does not
 }
 
 func (r crowdRoute) Node() string { return cmp.Or(r.name, r.MovingAddress.Node()) }
@@ -70,8 +72,8 @@ func (r crowdRoute) Dial(ctx context.Context, timeout time.Duration) (backend.Co
 
 func reportsTurn(c backend.Call) bool { return c.Name() == "probes" && c.Eval.Args[3] != "" }
 
-// inCrowd plays a scenario on a master that shows so many connections.
-func inCrowd(t *testing.T, connections int, scenario func(c *crowd) string) (violation string) {
+// inCrowd plays a scenario on a master that has so many Lockers.
+func inCrowd(t *testing.T, lockers int, scenario func(c *crowd) string) (violation string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &crowd{t: t, old: memnode.New("old", nil), heir: memnode.New("heir", nil)}
@@ -81,8 +83,7 @@ func inCrowd(t *testing.T, connections int, scenario func(c *crowd) string) (vio
 		require.NoError(t, operator.Init(t.Context()))
 		require.NoError(t, operator.Close())
 
-		c.old.ShowClients(connections)
-		c.heir.ShowClients(connections)
+		c.lockers = lockers
 		violation = scenario(c)
 	})
 	return violation
@@ -92,12 +93,13 @@ func inCrowd(t *testing.T, connections int, scenario func(c *crowd) string) (vio
 func (c *crowd) newClient(server *memnode.Node, r crowdRoute) crowdClient {
 	r.MovingAddress = locktest.AddressOf(server)
 	over := locktest.OverEndpoint
-	if r.isUndeclared {
+	if r.isHostPort {
 		over = locktest.OverAddress
 	}
 
 	l := over(c.t, r, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), locktest.NoLog)
 	locktest.StopListWatch(l) // a client that rests sends nothing
+	locktest.ShowCrowd(l, c.lockers)
 	return crowdClient{l, r.MovingAddress}
 }
 
@@ -122,7 +124,7 @@ func (c *crowd) takeTurn(server *memnode.Node, r crowdRoute) {
 
 // shareProbe has a new client take a turn, probe the address and report that.
 func (c *crowd) shareProbe(server *memnode.Node, r crowdRoute) {
-	c.takeTurn(server, crowdRoute{name: r.name, isUndeclared: r.isUndeclared})
+	c.takeTurn(server, crowdRoute{name: r.name, isHostPort: r.isHostPort})
 	c.takeTurn(server, r)
 }
 
@@ -175,11 +177,11 @@ func (c *crowd) secondHolder(reader crowdClient, held *redlock.Lease) string {
 
 // The scenarios below show something only if a reader relies on a record that is in order.
 func TestSharedProbes_ConfirmAReaderWithoutANewConnection(t *testing.T) {
-	for name, route := range map[string]crowdRoute{"endpoint": {}, "undeclared": {isUndeclared: true}} {
+	for name, route := range map[string]crowdRoute{"endpoint": {}, "host:port": {isHostPort: true}} {
 		t.Run(name, func(t *testing.T) {
 			inCrowd(t, hugeCrowd, func(c *crowd) string {
 				reader := c.newReader(route)
-				time.Sleep(30 * time.Second) // also for its spare connection
+				time.Sleep(30 * time.Second)
 				dials := reader.address.Dials()
 
 				c.shareProbe(c.old, route)
@@ -323,14 +325,34 @@ func scenarioOtherAddress(t *testing.T) string {
 	})
 }
 
-// scenarioUndeclaredProber: behind a partition the address still leads to the old master, whose replica is silent. That
-// fails the probes of an endpoint, and not those of a client that has not declared the address.
-func scenarioUndeclaredProber(t *testing.T) string {
+// scenarioSilenceBehindRecord: behind a partition the address still leads to the old master, which shows its silent replica for a
+// few seconds and then drops it. The reader never probes in that time.
+func scenarioSilenceBehindRecord(t *testing.T) string {
 	return inCrowd(t, hugeCrowd, func(c *crowd) string {
 		reader := c.newReader(crowdRoute{})
+		reader.address.Delay(time.Hour)
 		c.old.Cut(true)
+		time.AfterFunc(trust.MaxSilence+time.Second, func() {
+			c.shareProbe(c.old, crowdRoute{})
+			c.work(reader)
+			c.old.DropReplicas()
+		})
+
 		held := c.promote()
-		c.shareProbe(c.old, crowdRoute{isUndeclared: true})
+		c.shareProbe(c.old, crowdRoute{})
+		return c.secondHolder(reader, held)
+	})
+}
+
+// scenarioRestsBesideStaleNames: the reader's name is right, and it calls soon after the heir's quarantine. Clients with a stale name
+// have kept the record fresh.
+func scenarioRestsBesideStaleNames(t *testing.T) string {
+	const lockers = 1000 // which probe by themselves only every 50 s
+	return inCrowd(t, lockers, func(c *crowd) string {
+		reader := c.newReader(crowdRoute{})
+		c.old.DropReplicas()
+		held := c.failOver(reader)
+		c.shareProbe(c.old, crowdRoute{})
 		return c.secondHolder(reader, held)
 	})
 }
@@ -353,7 +375,7 @@ func scenarioOwnProbeFails(t *testing.T) string {
 
 // scenarioStaleName: clients whose name still leads to the old master take all turns, while the reader is busy.
 func scenarioStaleName(t *testing.T) string {
-	return inCrowd(t, trust.ShareFrom, func(c *crowd) string {
+	return inCrowd(t, smallCrowd, func(c *crowd) string {
 		reader := c.newReader(crowdRoute{})
 		connected := time.Now()
 		reader.address.Lead(c.heir)
@@ -375,7 +397,7 @@ func scenarioStaleName(t *testing.T) string {
 // scenarioProbeBeforeTurn: a client gets a turn while a slow probe is under way, which began just before the address moved.
 func scenarioProbeBeforeTurn(t *testing.T) string {
 	const slowProbe = 3 * time.Second
-	return inCrowd(t, trust.ShareFrom, func(c *crowd) string {
+	return inCrowd(t, smallCrowd, func(c *crowd) string {
 		prober := c.newReader(crowdRoute{})
 		time.Sleep(ownProbeEvery)
 		reader := c.newReader(crowdRoute{})
@@ -399,8 +421,8 @@ func scenarioProbeBeforeTurn(t *testing.T) string {
 // scenarioMoveFoundMeanwhile: an acquire goes to the old master ahead of the record, and the reader's own probe confirms
 // the heir before the reply comes.
 func scenarioMoveFoundMeanwhile(t *testing.T) (violation string) {
-	for _, route := range []crowdRoute{{}, {isUndeclared: true}} {
-		violation = cmp.Or(violation, inCrowd(t, trust.ShareFrom, func(c *crowd) string {
+	for _, route := range []crowdRoute{{}, {isHostPort: true}} {
+		violation = cmp.Or(violation, inCrowd(t, smallCrowd, func(c *crowd) string {
 			reader := c.newReader(route)
 			held := c.failOver(reader)
 			time.Sleep(ownProbeEvery)

@@ -125,7 +125,7 @@ var failovers = []storm{
 	{"endpoint-planned", "redsync", nil},
 
 	{"endpoint-back", "locks", nil},
-	{"endpoint-back", "expiring", []mutant.Mutant{"LedBack", "OldTerm"}},
+	{"endpoint-back", "expiring", []mutant.Mutant{"LeftServer"}},
 	{"endpoint-back", "readers", nil},
 	{"endpoint-back", "multi", nil},
 	{"endpoint-back", "permits", nil},
@@ -133,8 +133,12 @@ var failovers = []storm{
 	{"endpoint-back", "fair", nil},
 	{"endpoint-back", "longkinds", nil},
 	{"endpoint-back", "longtickets", nil},
-	{"endpoint-back", "redsync", []mutant.Mutant{"LedBack"}},
+	{"endpoint-back", "redsync", []mutant.Mutant{"LeftServer"}},
 
+	{"address-cut", "locks", []mutant.Mutant{"SilentReplica"}},
+	{"address-back", "locks", nil},
+
+	{"shared-address-cut", "locks", nil},
 	{"shared-endpoint-cut", "locks", []mutant.Mutant{"LateReport", "ProbeByAge"}},
 	{"shared-endpoint-cut", "multi", nil},
 	{"shared-endpoint-planned", "readers", nil},

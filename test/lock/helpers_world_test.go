@@ -171,7 +171,9 @@ func (w *world) sentBy(l *redlock.Locker) []backend.Call {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer delete(w.sent, l)
-	return slices.DeleteFunc(w.sent[l], func(c backend.Call) bool { return c.Op == backend.Check || c.Op == backend.Hello })
+	return slices.DeleteFunc(w.sent[l], func(c backend.Call) bool {
+		return c.Op == backend.Check || c.Op == backend.Hello || c.Op == backend.Identify
+	})
 }
 
 // warm connects a Locker, and lets every answer take a moment. Else a verdict may come before the last node's call is sent.

@@ -496,7 +496,11 @@ func TestWithLogger_MayPanicInTheCallersGoroutine(t *testing.T) {
 		require.NoError(t, l.Do(t.Context(), "x", nothing))
 		synctest.Wait()
 
-		time.Sleep(2 * time.Minute) // the next batch has a connection check, whose failure is logged
+		// The next batch has a connection check, whose failure is logged. It needs no probe, which another goroutine would await.
+		const helloEvery = time.Minute
+		time.Sleep(helloEvery - time.Second/2)
+		require.NoError(t, l.Do(t.Context(), "x", nothing))
+		time.Sleep(time.Second)
 		w.mems[0].Refuse(backend.Hello, errors.New("NOPERM"))
 		armed.Store(true)
 		require.PanicsWithValue(t, "the log is full", func() { _, _ = l.TryAcquire(t.Context(), "y") })

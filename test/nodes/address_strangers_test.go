@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -323,7 +324,7 @@ const hugeCrowd = 20000
 
 func showClients(mems []*memnode.Node, clients int) {
 	for _, m := range mems {
-		m.ShowClients(clients)
+		m.ShowLockers(clients)
 	}
 }
 
@@ -345,7 +346,7 @@ func (h *alertedHost) lockThroughout(t *testing.T, span time.Duration) {
 }
 
 func TestClusterName_IsProbedLessOftenInACrowd(t *testing.T) {
-	for clients, probes := range map[int]int{199: int(crowdedSpan / nodeset.ListsEvery), probingCrowd: crowdedProbes} {
+	for clients, probes := range map[int]int{hedge.CrowdSize - 2: int(crowdedSpan / nodeset.ListsEvery), probingCrowd: crowdedProbes} {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(3, 3)
 			showClients(f.Mems, clients)
@@ -516,7 +517,7 @@ func TestPlainAddress_IsProbedWhileCallsFail(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				stranger := memnode.New("stranger", nil)
 				c.prepare(t, stranger)
-				p := locktest.NewUndeclared(t)
+				p := locktest.NewAddress(t)
 				p.One.Lead(stranger)
 				h := newAlertedHost(t, []redlock.Node{redlock.NodeOver(p.One)})
 				for range 60 {
@@ -539,7 +540,7 @@ func TestPlainAddress_IsProbedWhileCallsFail(t *testing.T) {
 
 func TestPlainAddress_IsProbedWhileACallWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t)
+		p := locktest.NewAddress(t)
 		newHost(t, "x", []redlock.Node{redlock.NodeOver(p.Heir.Dialer())}) // another application, with a lock of the same name
 		p.One.Lead(p.Heir)
 

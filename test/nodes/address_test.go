@@ -2,15 +2,17 @@ package nodes_test
 
 import (
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -18,13 +20,13 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// This file tests addresses that are listed as plain servers. test/guards has the ways to two holders.
+// This file tests addresses that are given as host:port. test/guards has the ways to two holders.
 
-// requireUndisturbed holds a lease for a minute, and takes free locks meanwhile and after a rest. No call may take longer
-// than limit.
+// requireUndisturbed holds a lease for a minute, and takes free locks meanwhile, none of which may wait. After a rest it takes
+// another, which may wait for limit.
 func requireUndisturbed(t *testing.T, l *redlock.Locker, limit time.Duration) {
 	t.Helper()
-	take := func(name string) *redlock.Lease {
+	take := func(name string, limit time.Duration) *redlock.Lease {
 		began := time.Now()
 		lease, err := l.TryAcquire(t.Context(), name)
 		require.NoError(t, err)
@@ -32,67 +34,108 @@ func requireUndisturbed(t *testing.T, l *redlock.Locker, limit time.Duration) {
 		return lease
 	}
 
-	held := take("held")
+	held := take("held", limit)
 	for range 200 {
 		time.Sleep(300 * time.Millisecond)
-		require.NoError(t, take("free").Release(t.Context()))
+		require.NoError(t, take("free", 0).Release(t.Context()))
 	}
 	require.NoError(t, held.Release(t.Context()))
 
 	time.Sleep(time.Hour)
-	require.NoError(t, take("free").Release(t.Context()))
+	require.NoError(t, take("free", limit).Release(t.Context()))
 }
 
-func TestUndeclaredAddressLosesNoVoteWithoutAMove(t *testing.T) {
-	for name, fault := range map[string]func(*locktest.Promotion){
-		"probes are refused":     func(p *locktest.Promotion) { p.One.Lead(nil) },
-		"probes hang":            func(p *locktest.Promotion) { p.One.Delay(time.Hour) },
-		"probes are slow":        func(p *locktest.Promotion) { p.One.Delay(7 * time.Second) },
-		"probes reach a replica": func(p *locktest.Promotion) { p.One.Lead(p.Heir) },
-		"a replica is silent":    func(p *locktest.Promotion) { p.Old.Cut(true) },
-		"probes reach a master that refuses writes": func(p *locktest.Promotion) {
-			restarted := memnode.New("restarted", nil)
-			restarted.MinReplicas(false)
-			p.One.Lead(restarted)
-		},
+func TestAddress_StopsInDoubtAndSaysWhy(t *testing.T) {
+	restarted := func() *memnode.Node {
+		n := memnode.New("restarted", nil)
+		n.MinReplicas(false)
+		return n
+	}
+	for name, c := range map[string]struct {
+		fault func(*locktest.Promotion)
+		says  string
+	}{
+		"probes are refused":                        {func(p *locktest.Promotion) { p.One.Lead(nil) }, "no route to host"},
+		"probes reach a replica":                    {func(p *locktest.Promotion) { p.One.Lead(p.Heir) }, "it is a replica"},
+		"probes reach a master that refuses writes": {func(p *locktest.Promotion) { p.One.Lead(restarted()) }, "NOREPLICAS"},
+		"a replica is silent":                       {func(p *locktest.Promotion) { p.Old.Cut(true) }, "a replica has been silent for 5s (heir:6379)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := locktest.NewUndeclared(t).Replicate()
-				locktest.TimeToAcquire(t, p.A, "warm")
+				p := locktest.NewAddress(t).Replicate()
+				var isDown atomic.Bool
+				l := locktest.OverAddress(t, p.One, locktest.NoLog, redlock.WithHooks(redlock.Hooks{
+					NodeDown: func(redlock.NodeEvent) { isDown.Store(true) },
+					NodeUp:   func(redlock.NodeEvent) { isDown.Store(false) },
+				}))
+				locktest.TimeToAcquire(t, l, "warm")
 				synctest.Wait()
 
-				fault(p)
-				requireUndisturbed(t, p.A, time.Second+time.Millisecond)
+				c.fault(p)
+				time.Sleep(trust.MaxSilence)
+				_, err := l.TryAcquire(t.Context(), "x")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				require.ErrorContains(t, err, c.says)
+				synctest.Wait()
+				require.True(t, isDown.Load())
+
+				p.Old.Cut(false)
+				p.One.Lead(p.Old)
+				require.Less(t, locktest.TimeToAcquire(t, l, "y"), trust.ConfirmationTTL)
 			})
 		})
 	}
 }
 
-func TestServerWithoutReplicasIsProbedOffTheCallersPath(t *testing.T) {
+func TestAddress_KeepsItsVoteThroughABackupAndARestartOfItsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t)
+		p := locktest.NewAddress(t)
+		time.AfterFunc(5*time.Second, p.Old.BackUp)
+		time.AfterFunc(10*time.Second, func() { p.Replicate() })
+		time.AfterFunc(20*time.Second, p.Old.DropReplicas)
+		time.AfterFunc(40*time.Second, func() { p.Heir.Follow(p.Old, "heir:6379") })
+
+		requireUndisturbed(t, p.A, 0)
+	})
+}
+
+func TestAddress_KeepsTheShortQuarantineAndItsLeasesThroughARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t)
+		held, err := p.A.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+
+		p.Old.Kill()
+		p.Old.Start()
+
+		require.InDelta(t, seal.Quarantine(locktest.DefaultTTL).Seconds(), locktest.TimeToAcquire(t, p.B, "y").Seconds(), 1)
+		require.NoError(t, held.Err())
+	})
+}
+
+func TestAddress_IsProbedOffTheBusyCallersPath(t *testing.T) {
+	const dialTime = 100 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
 
-		p.One.Delay(100 * time.Millisecond)
-		requireUndisturbed(t, p.A, 0)
+		p.One.Delay(dialTime)
+		requireUndisturbed(t, p.A, dialTime)
 
-		time.Sleep(time.Second)
-		require.LessOrEqual(t, p.One.Dials(), 4+int(time.Minute/nodeset.ListsEvery))
-		_, open := p.Old.Connections()
-		require.Equal(t, 1, open)
+		require.LessOrEqual(t, p.One.Dials(), int(time.Minute/time.Second))
 	})
 }
 
 func TestMoveToAnEmptyServerEndsTheOldOnesVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t)
+		p := locktest.NewAddress(t)
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 
 		p.One.Lead(p.Heir)
-		time.Sleep(nodeset.ListsEvery + locktest.NodesOf(p.A).MaxTTL)
+		time.Sleep(seal.Quarantine(locktest.DefaultTTL))
 		require.ErrorIs(t, held.Err(), redlock.ErrLost)
 
 		before := p.Old.Commands()
@@ -104,7 +147,7 @@ func TestMoveToAnEmptyServerEndsTheOldOnesVotes(t *testing.T) {
 // A name server that does not answer delays each new connection by 5 s.
 func TestSlowProbeStillSeesAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
+		p := locktest.NewAddress(t).Replicate()
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		p.One.Delay(5 * time.Second)
@@ -116,9 +159,9 @@ func TestSlowProbeStillSeesAMove(t *testing.T) {
 	})
 }
 
-func TestUndeclaredAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
+func TestAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
+		p := locktest.NewAddress(t).Replicate()
 		held, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		synctest.Wait()
@@ -127,8 +170,8 @@ func TestUndeclaredAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
 			p.FailOver()
 			p.Old.Follow(p.Heir, "old:6379")
 			quarantine := seal.Quarantine(locktest.NodesOf(p.A).MaxTTL) + trust.DeposedFor
-			require.InDelta(t, quarantine.Seconds(), locktest.TimeToAcquire(t, p.B, "y").Seconds(), 1)
-			time.Sleep(trust.DeposedFor)
+			require.Less(t, locktest.TimeToAcquire(t, p.B, "y"), quarantine-trust.DeposedFor+time.Second, "the old master has stepped down")
+			time.Sleep(quarantine)
 			require.NoError(t, held.Err())
 			p.Old, p.Heir = p.Heir, p.Old
 		}
@@ -137,7 +180,7 @@ func TestUndeclaredAddressKeepsALeaseThroughPlannedFailovers(t *testing.T) {
 
 func TestServerVotesAQuarantineAfterTheAddressHasLedBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
+		p := locktest.NewAddress(t).Replicate()
 		p.FailOver()
 		quarantine := locktest.TimeToAcquire(t, p.A, "x")
 		time.Sleep(time.Minute)
@@ -145,16 +188,31 @@ func TestServerVotesAQuarantineAfterTheAddressHasLedBack(t *testing.T) {
 		p.One.Lead(p.Old)
 		_, err := p.A.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
-		require.ErrorContains(t, err, "has led to another master")
 
 		require.InDelta(t, quarantine.Seconds(), locktest.TimeToAcquire(t, p.A, "x").Seconds(), 1)
 		requireUndisturbed(t, p.A, 0)
 	})
 }
 
+func TestAddress_IsLeftAfterItHasLedToAServerWithOtherSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stranger := memnode.New("stranger", nil)
+		require.NoError(t, locktest.OverAddress(t, stranger.Dialer(), redlock.WithMaxTTL(time.Minute)).Init(t.Context()))
+		p := locktest.NewAddress(t)
+		p.One.Lead(stranger)
+		_, err := p.A.TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+
+		p.One.Lead(p.Old)
+		time.Sleep(trust.ConfirmationTTL)
+
+		require.Zero(t, locktest.TimeToAcquire(t, p.A, "x"))
+	})
+}
+
 func TestMisdirectedProbeStopsNoOtherClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
+		p := locktest.NewAddress(t).Replicate()
 		p.FailOver()
 		_, err := p.A.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -165,31 +223,36 @@ func TestMisdirectedProbeStopsNoOtherClient(t *testing.T) {
 	})
 }
 
-func TestHangingProbeLeavesACallItsTTL(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
-		held, err := p.A.Acquire(t.Context(), "x", redlock.WithoutRenewal())
-		require.NoError(t, err)
-		synctest.Wait()
+// The host's name leads to the old master for a minute after the failover, and it locks there meanwhile.
+func TestAddress_AStaleHostThatArrivesLateStopsNoOther(t *testing.T) {
+	for name, over := range map[string]func(*testing.T, backend.Dialer, ...redlock.Option) *redlock.Locker{"host:port": locktest.OverAddress, "endpoint": locktest.OverEndpoint} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := locktest.NewAddress(t).Replicate()
+				opts := []redlock.Option{redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), locktest.NoLog}
+				stale, right := over(t, p.One, opts...), over(t, p.Two, opts...)
+				locktest.TimeToAcquire(t, right, "warm")
+				synctest.Wait()
+				p.FailOver()
+				p.One.Lead(p.Old)
+				time.Sleep(trust.ConfirmationTTL + time.Second)
+				locktest.TimeToAcquire(t, right, "warm")
+				locktest.TimeToAcquire(t, stale, "other")
 
-		p.One.Delay(time.Hour)
-		time.Sleep(time.Until(held.Until()) - 600*time.Millisecond)
-		require.NoError(t, held.Extend(t.Context(), 10*time.Second))
-
-		time.Sleep(time.Minute)
-		_, err = p.A.TryAcquire(t.Context(), "y", redlock.WithTTL(200*time.Millisecond), redlock.WithoutRenewal())
-		require.NoError(t, err)
-
-		for range 60 {
-			time.Sleep(time.Second)
-			require.Zero(t, locktest.TimeToAcquire(t, p.A, "z"), "a busy client does not wait")
-		}
-	})
+				time.AfterFunc(10*time.Second, func() {
+					p.One.Lead(p.Heir)
+					time.Sleep(trust.ConfirmationTTL)
+					assert.True(t, tryLock(t.Context(), stale, "other"))
+				})
+				requireUndisturbed(t, right, 0)
+			})
+		})
+	}
 }
 
 func TestIdleClientKeepsNoSpareConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := locktest.NewUndeclared(t).Replicate()
+		p := locktest.NewAddress(t).Replicate()
 		locktest.TimeToAcquire(t, p.A, "x")
 		time.Sleep(time.Minute)
 		_, open := p.Old.Connections()

@@ -215,7 +215,7 @@ func playFaults(t *testing.T, kind budgetKind, load budgetLoad) {
 // A Locker that sends nothing while it rests must first find out where its master is. docs/performance.md has these figures.
 func TestBudget_ACallAfterARest(t *testing.T) {
 	const trip = time.Millisecond // of the network, and of a TCP handshake
-	trips := map[string]int{onPlain: 1, onThree: 1, onReplicated: 4, onEndpoint: 4, onSentinel: 4, onCluster: 2}
+	trips := map[string]int{onPlain: 4, onThree: 4, onReplicated: 4, onEndpoint: 4, onSentinel: 4, onCluster: 2}
 
 	locktest.PrepareNetworks()
 	for _, kind := range budgetKinds {

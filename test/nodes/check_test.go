@@ -91,7 +91,7 @@ func TestCheck_ReportsMisconfiguredServersWithAdvice(t *testing.T) {
 	var r []redlock.NodeReport
 	require.Eventually(t, func() bool {
 		r = l.Check(t.Context())
-		return strings.Contains(found(r[0], redlock.Warning), "it has replicas (2)")
+		return strings.Contains(found(r[0], redlock.Warning), "it has no min-replicas-to-write")
 	}, 20*time.Second, 50*time.Millisecond)
 	require.Contains(t, found(r[0], redlock.Warning), "min-replicas-max-lag")
 	require.Contains(t, found(r[0], redlock.Problem), "Locker.Init")

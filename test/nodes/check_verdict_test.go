@@ -89,7 +89,7 @@ func TestVerdictOfEachFaultOnEachKindOfNode(t *testing.T) {
 					c := locktest.NewFakeCluster(2, 2)
 					group := locktest.NewFakeGroup(mems[4:]).Names(0, 1)
 					nodes := append(c.Votes(2), redlock.NodeOver(mems[2].Dialer()),
-						redlock.NodeOver(&sentinel.Group{Name: "cache:6379", Addrs: []string{"cache:6379"}, Endpoint: mems[3].Dialer()}),
+						redlock.NodeOver(sentinel.Endpoint{Dialer: mems[3].Dialer()}),
 						fakeGroupNode(group))
 					client := func() *redlock.Locker {
 						return locktest.OverFake(t, nodes, append(slices.Clip(opts), locktest.NoLog, redlock.WithMaxTTL(time.Minute))...)

@@ -137,6 +137,6 @@ func TestCheckWarnsNearMaxClients(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(conn.Close)
 	}
-	require.Contains(t, warnings("redis://"), "of at most 100 connections (maxclients): at the limit no client can connect")
+	require.Contains(t, warnings("redis://"), "of at most 100 connections (maxclients): at the limit it stops voting")
 	require.Contains(t, warnings("redis+endpoint://"), "at the limit it stops voting")
 }

@@ -59,8 +59,8 @@ func eachKind(t *testing.T, f func(t *testing.T, d farDeployment)) {
 		},
 		"endpoint": func() farDeployment {
 			mems := locktest.MemNodes(1)
-			return farDeployment{mems: mems, cold: 4, asked: func() int { n, _ := mems[0].Connections(); return n }, nodes: func() []redlock.Node {
-				return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "e", Addrs: []string{"e"}, Endpoint: mems[0].Dialer()})}
+			return farDeployment{mems: mems, cold: 3, asked: func() int { n, _ := mems[0].Connections(); return n }, nodes: func() []redlock.Node {
+				return []redlock.Node{redlock.NodeOver(sentinel.Endpoint{Dialer: mems[0].Dialer()})}
 			}}
 		},
 		"Cluster": func() farDeployment {
@@ -255,7 +255,7 @@ func TestRefusedDials_StopOnlyAnEndpoint(t *testing.T) {
 		d.each(func(m *memnode.Node) { m.RefuseNew(true) })
 		time.Sleep(time.Hour)
 
-		if locktest.NodesOf(l).Voters[0].Config().Kind == trust.Endpoint {
+		if locktest.NodesOf(l).Voters[0].Config().Kind == trust.Address {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			return
@@ -435,7 +435,7 @@ func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
 	for range 10 { // the confirmation ends before Close reaches the node, or after
 		synctest.Test(t, func(t *testing.T) {
 			mems := locktest.MemNodes(3)
-			far := redlock.NodeOver(&sentinel.Group{Name: "e", Addrs: []string{"e"}, Endpoint: mems[2].Dialer()})
+			far := redlock.NodeOver(sentinel.Endpoint{Dialer: mems[2].Dialer()})
 			l, err := redlock.New([]redlock.Node{redlock.NodeOver(mems[0].Dialer()), redlock.NodeOver(mems[1].Dialer()), far})
 			require.NoError(t, err)
 			locktest.StopListWatch(l)

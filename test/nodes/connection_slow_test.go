@@ -125,10 +125,13 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 // The server takes no second connection, so only the first can have carried the renewals.
 func TestASlowRenewalKeepsItsConnectionAndIsDatedByItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.InitialisedNodes(t, 1)
+		g := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1) // an address would need new connections
+		mems := g.Mems
 		renewed := make(chan redlock.RenewEvent, 100)
-		lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL),
-			redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) { renewed <- e }})))
+		l := locktest.OverGroup(t, g, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL),
+			redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) { renewed <- e }}))
+		require.NoError(t, l.Init(t.Context()))
+		lease := holding(t, l)
 		validity := time.Until(lease.Until())
 
 		mems[0].RefuseNew(true)
@@ -334,7 +337,7 @@ func TestASlowNodeIsDownOnceAndGetsNoAcquires(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 
-		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != trust.Endpoint {
+		if after, _ := d.mems[0].Connections(); locktest.NodesOf(l).Voters[0].Config().Kind != trust.Address {
 			require.LessOrEqual(t, after-before, 10, "one try for a quicker connection in 2 s")
 		}
 		require.EqualValues(t, len(d.nodes()), downs.Load())

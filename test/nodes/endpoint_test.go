@@ -94,10 +94,10 @@ func TestParseEndpoint(t *testing.T) {
 	t.Run("good URLs", func(t *testing.T) {
 		nodes, err := redlock.ParseNodes("redis+endpoint://u:s%40crit@cache/3", "rediss+endpoint://:k@cache:6380?server_name=c", "valkey+endpoint://other")
 		require.NoError(t, err)
-		opt := locktest.DialerOf(nodes[0]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options
+		opt := locktest.DialerOf(nodes[0]).(sentinel.Endpoint).Dialer.(*redisconn.Dialer).Options
 		require.Equal(t, []any{"cache:6379", "u", "s@crit", 3}, []any{opt.Addr, opt.Username, opt.Password, opt.DB})
 		require.Equal(t, "redis+endpoint://cache:6379/3", nodes[0].String())
-		require.Equal(t, "c", locktest.DialerOf(nodes[1]).(*sentinel.Group).Endpoint.(*redisconn.Dialer).Options.TLSConfig.ServerName)
+		require.Equal(t, "c", locktest.DialerOf(nodes[1]).(sentinel.Endpoint).Dialer.(*redisconn.Dialer).Options.TLSConfig.ServerName)
 		_, err = redlock.New([]redlock.Node{nodes[2], redlock.Master(&redis.Options{Addr: "other:6379"})})
 		require.ErrorIs(t, err, redlock.ErrConfig, "one address, listed twice")
 	})

@@ -385,12 +385,17 @@ func objects(t *testing.T, l *redlock.Locker) bool {
 	return false
 }
 
-func TestSharedAddress_SeveralServersAreReported(t *testing.T) {
+func TestSharedAddress_SeveralServersGrantNoLockAndAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int64
-		h := newHost(t, "a", []redlock.Node{redlock.NodeOver(over(locktest.MemNodes(3)...))}, redlock.WithHooks(redlock.Hooks{OtherServers: func(e redlock.OtherServersEvent) {
+		h := locktest.NewListHost(t, []redlock.Node{redlock.NodeOver(over(locktest.MemNodes(3)...))}, redlock.WithHooks(redlock.Hooks{OtherServers: func(e redlock.OtherServersEvent) {
 			told.Add(int64(len(e.Nodes) + len(e.Instead)))
 		}}))
+
+		_, err := h.Acquire(t.Context(), "x")
+
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "several servers")
 		time.Sleep(nodeset.ListsEvery)
 		require.Contains(t, h.Said(), sharedAddress)
 		require.EqualValues(t, 1, told.Load())

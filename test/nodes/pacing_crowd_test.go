@@ -28,7 +28,7 @@ import (
 
 const crowdOfClients = 1000
 
-func showCrowd(m *memnode.Node) { m.ShowClients(crowdOfClients) }
+func showCrowd(m *memnode.Node) { m.ShowLockers(crowdOfClients) }
 
 // accepted returns how many connections the servers have accepted.
 func (d farDeployment) accepted() (sum int) {
@@ -40,16 +40,16 @@ func (d farDeployment) accepted() (sum int) {
 }
 
 func TestCrowd_LatenessAloneOpensNoConnection(t *testing.T) {
-	const stall = 1500 * time.Millisecond // no renewal is due in it, and no probe
-	for clients, wantsDials := range map[int]bool{100: true, crowdOfClients: false} {
+	const stall = time.Second // no renewal is due in it, and no probe
+	for clients, wantsDials := range map[int]bool{hedge.CrowdSize / 2: true, crowdOfClients: false} {
 		t.Run(fmt.Sprint(clients), func(t *testing.T) {
 			eachKind(t, func(t *testing.T, d farDeployment) {
-				d.each(func(m *memnode.Node) { m.ShowClients(clients) })
+				d.each(func(m *memnode.Node) { m.ShowLockers(clients) })
 				var isDown atomic.Bool
 				l := newQuiet(t, d.nodes(), redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) { isDown.Store(true) }}))
 				defer l.Close()
 				defer runtime.KeepAlive(holding(t, l))
-				synctest.Wait()
+				time.Sleep(locktest.DefaultTTL/3 + 100*time.Millisecond) // until it has counted the others, and has renewed
 
 				before := d.accepted()
 				d.each((*memnode.Node).Hang)
@@ -67,16 +67,13 @@ func TestCrowd_ALockerNoticesTheFleetThatStartsBehindIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := farDeployment{mems: locktest.InitialisedNodes(t, 1)}
 		l := locktest.OverMem(t, d.mems, locktest.NoLog)
-		for clients := 1; clients < 400; clients += 40 {
-			d.mems[0].ShowClients(clients)
+		for clients := hedge.CrowdSize / 2; clients < 400; clients += 40 {
+			d.mems[0].ShowLockers(clients)
 			require.True(t, tryLock(t.Context(), l, "job"))
 			time.Sleep(time.Second)
 		}
 
-		before := d.accepted()
-		d.each((*memnode.Node).Hang)
-		failBusily(t, l, time.Second)
-		require.Equal(t, before, d.accepted())
+		require.True(t, locktest.NodesOf(l).Voters[0].Config().Patience.IsCrowded())
 	})
 }
 
@@ -90,13 +87,13 @@ func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := farDeployment{mems: locktest.InitialisedNodes(t, 1)}
-				d.each(showCrowd)
-				holder := locktest.OverMem(t, d.mems, locktest.NoLog)
+				g := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1) // its master gets no probes, which would count here
+				d := farDeployment{mems: g.Mems}
+				opts := []redlock.Option{redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), locktest.NoLog}
+				holder, waiter := locktest.OverGroup(t, g, opts...), locktest.OverGroup(t, g, opts...)
+				require.NoError(t, holder.Init(t.Context()))
 				defer runtime.KeepAlive(holding(t, holder, redlock.WithoutRenewal()))
-				waiter := locktest.OverMem(t, d.mems, locktest.NoLog)
-				locktest.StopListWatch(holder) // the probes are no retries
-				locktest.StopListWatch(waiter)
+				locktest.ShowCrowd(waiter, crowdOfClients)
 				go waiter.Acquire(t.Context(), "job")
 				time.Sleep(2 * time.Second)
 

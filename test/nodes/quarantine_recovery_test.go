@@ -42,7 +42,7 @@ func mixedList(t *testing.T, kinds string) (nodes []redlock.Node, mems []*memnod
 			f := locktest.NewFakeGroup([]*memnode.Node{mem}).Names(0, 1)
 			n = redlock.NodeOver(&sentinel.Group{Name: name, Addrs: []string{locktest.FakeAddr(0)}, Wire: f})
 		case "endpoint":
-			n = redlock.NodeOver(&sentinel.Group{Name: name, Addrs: []string{name}, Endpoint: mem.Dialer()})
+			n = redlock.NodeOver(sentinel.Endpoint{Dialer: mem.Dialer()})
 		}
 		nodes, mems = append(nodes, n), append(mems, mem)
 	}
@@ -109,7 +109,9 @@ func TestARefusedCheckIsRepeatedWhileASealWaitsForIt(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		var batches atomic.Int64
 		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			batches.Add(1)
+			if calls[0].Op != backend.Identify { // a probe
+				batches.Add(1)
+			}
 			time.Sleep(time.Millisecond) // so that a busy loop is counted, and does not stop the clock
 			return next(calls, replies)
 		})

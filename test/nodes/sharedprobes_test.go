@@ -25,7 +25,7 @@ import (
 func onSharingKinds(t *testing.T, play func(t *testing.T, s *fleetStage)) {
 	t.Helper()
 	locktest.PrepareNetworks()
-	for _, kind := range anyOf(onEndpoint, onReplicated) {
+	for _, kind := range anyOf(onEndpoint, onReplicated, onPlain) {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, end := newFleetStage(t, kindNamed(kind), time.Nanosecond)
@@ -41,6 +41,12 @@ func (s *fleetStage) addIdleConnections(count int) {
 	for range count {
 		s.master.Mem.NewSession()
 	}
+}
+
+// showLockers makes the processes count so many Lockers.
+func (s *fleetStage) showLockers(count int) {
+	s.addIdleConnections(hedge.CrowdSize)
+	s.master.Mem.ShowLockers(count)
 }
 
 // dialsOver returns how many connections all processes open in the next span.
@@ -67,7 +73,7 @@ func TestSharedProbes_CostAFleetFewHandshakes(t *testing.T) {
 	for name, load := range map[string]fleetLoad{"busy": fleetLoads[0], "seldom": everyFewSeconds} {
 		t.Run(name, func(t *testing.T) {
 			onSharingKinds(t, func(t *testing.T, s *fleetStage) {
-				s.addIdleConnections(processes) // so that the first processes need not wait to see a crowd
+				s.addIdleConnections(processes) // so that the first processes count one another too
 				s.launch(processes, trust.ConfirmationTTL+time.Second, load)
 				time.Sleep(10 * time.Second)
 
@@ -84,12 +90,15 @@ func TestSharedProbes_SpareACallerAfterARestItsProbe(t *testing.T) {
 	const trip, rest = 20 * time.Millisecond, 20 * time.Second
 	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
 		s.master.Delay(trip)
-		s.addIdleConnections(crowdOfClients)
+		s.showLockers(crowdOfClients)
 		s.launch(4, time.Second, fleetLoads[0])
 		time.Sleep(5 * time.Second)
 
 		l := s.locker(s.network.NewClient())
-		require.True(t, tryLock(t.Context(), l, "first"))
+		for range 3 { // until it has counted the others, and read the record
+			require.True(t, tryLock(t.Context(), l, "first"))
+			time.Sleep(time.Second)
+		}
 		time.Sleep(rest)
 
 		// The others go on, and so a turn is at most their interval old.
@@ -119,25 +128,24 @@ func TestSharedProbes_LeaveASmallDeploymentAlone(t *testing.T) {
 	})
 }
 
-// The server's other connections may all be those of the application.
-func TestSharedProbes_ALoneLockerProbesByItself(t *testing.T) {
-	const span = 30 * time.Second
+func TestSharedProbes_AreNotBegunByTheIdleConnectionsOfAnApplication(t *testing.T) {
+	const processes, span = 40, 30 * time.Second
 	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
-		s.addIdleConnections(2 * trust.ShareFrom)
-		s.launch(1, time.Second, fleetLoads[0])
+		s.addIdleConnections(5 * crowdOfClients)
+		s.launch(processes, time.Second, fleetLoads[0])
 		time.Sleep(5 * time.Second)
 
-		const forWarnings = 2
-		dials := s.dialsOver(span)
-		require.GreaterOrEqual(t, dials, float64(span/(node.ConfirmEvery+time.Second)))
-		require.LessOrEqual(t, dials, float64(span/node.ConfirmEvery+1+forWarnings))
+		require.GreaterOrEqual(t, s.dialsOver(span), processes*float64(span/(node.ConfirmEvery+time.Second)))
+		for _, p := range s.processes {
+			require.False(t, locktest.NodesOf(p.Locker).Voters[0].Config().Patience.IsCrowded())
+		}
 	})
 }
 
 func TestSharedProbes_AStallThatOutlastsTheConfirmationsCostsFewHandshakes(t *testing.T) {
 	const processes, stall = 100, trust.ConfirmationTTL + time.Second
 	onSharingKinds(t, func(t *testing.T, s *fleetStage) {
-		s.addIdleConnections(5 * crowdOfClients) // such a fleet waits for longer than the stall before it dials
+		s.showLockers(3 * crowdOfClients) // such a fleet waits for longer than the stall before it dials
 		s.launch(processes, time.Second, fleetLoads[0])
 		time.Sleep(10 * time.Second)
 
@@ -167,9 +175,10 @@ func callTogether(t *testing.T, lockers []*redlock.Locker, opts ...redlock.LockO
 
 // fourLockers returns Lockers whose server is crowded.
 func (s *fleetStage) fourLockers() (lockers []*redlock.Locker) {
-	s.addIdleConnections(3 * crowdOfClients)
 	for range 4 {
-		lockers = append(lockers, s.locker(s.network.NewClient()))
+		l := s.locker(s.network.NewClient())
+		locktest.ShowCrowd(l, 3*crowdOfClients)
+		lockers = append(lockers, l)
 	}
 	return lockers
 }

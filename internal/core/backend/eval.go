@@ -35,6 +35,15 @@ func (e Evaluation) Call(routingKey string) Call {
 // ProbesScript reads and writes a probe record. Package trust, which knows no scripts, builds its calls.
 var ProbesScript = scripts.Load("probes")
 
+// LockersScript counts the Lockers that use a node. Package node must know that it is no call of the program.
+var LockersScript = scripts.Load("lockers")
+
+// The count of the Lockers is kept for each CountPeriod, in a key that ends with CountSuffix.
+const (
+	CountPeriod = 20 * time.Second
+	CountSuffix = "lockers"
+)
+
 // Millis returns d as a script's argument.
 func Millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 

@@ -57,6 +57,7 @@ type Reply struct {
 	Roleless      bool          // INFO shows no role, so the server may be a master although Master is false
 	Replid        string        // the current master_replid; "" if INFO does not show it
 	Former        string        // Hello, Identify, Lists: master_replid2, the previous replication ID; "" = none
+	Replicas      []Replica     // Check, Hello, Identify: those that could be promoted
 	Term          string        // "" = none, or not requested
 	Origin        string        // with an OriginKey; "" = none
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
@@ -80,28 +81,33 @@ type Reply struct {
 
 // Facts describes a server, as seen by the connection check.
 type Facts struct {
-	ClientID     int64  // this connection's CLIENT ID
-	Addr         string // this connection's address as the server sees it; "" if not shown
-	RunID        string
-	Version      string                   // the version of Redis that the server is, or is compatible with: "7.0.15"
-	Kind         string                   // the product and its version, if not Redis: "valkey 8.0.1"
-	Mode         string                   // "standalone", "cluster", "sentinel"
-	Time         int64                    // µs of the node's TIME
-	MaxMemory    int64                    // 0 = no limit; -1 if INFO does not show it
-	Policy       string                   // maxmemory_policy
-	AOF          bool                     // aof_enabled
-	Replicas     int                      // connected_slaves
-	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
-	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
-	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
-	HadReplicas  bool                     // Hello: a replica, or a backup tool acting as one, has synchronized
-	LostReplica  bool                     // Hello: a replica of this process may have left, even if it is back
-	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
-	GoodReplicas int                      // replicas that now count for min-replicas-to-write; -1 if that is not set or shown
-	KillRefused  error                    // why CLIENT KILL will not work, if known
-	UptimeSecond int64
-	Clients      int // connections that count against MaxClients
-	MaxClients   int // maxclients; 0 if INFO does not show it
+	ClientID      int64  // this connection's CLIENT ID
+	Addr          string // this connection's address as the server sees it; "" if not shown
+	RunID         string
+	Replid        string // master_replid, as the server shows it
+	IsUnencrypted bool   // Hello: the connection is known to have no TLS
+	Version       string // the version of Redis that the server is, or is compatible with: "7.0.15"
+	Kind          string // the product and its version, if not Redis: "valkey 8.0.1"
+	Mode          string // "standalone", "cluster", "sentinel"
+	Time          int64  // µs of the node's TIME
+	MaxMemory     int64  // 0 = no limit; -1 if INFO does not show it
+	Policy        string // maxmemory_policy
+	AOF           bool   // aof_enabled
+	Replicas      int    // connected_slaves
+	Promoted      bool   // this process was a replica, and master_replid2 still shows it
+	LostReplica   bool   // Hello: a replica of this process may have left, even if it is back
+	ForkOffset    int64  // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
+	GoodReplicas  int    // replicas that now count for min-replicas-to-write; -1 if that is not set or shown
+	KillRefused   error  // why CLIENT KILL will not work, if known
+	UptimeSecond  int64
+	Clients       int // connections that count against MaxClients
+	MaxClients    int // maxclients; 0 if INFO does not show it
+}
+
+// Replica is a replica that has been in sync, as its master lists it.
+type Replica struct {
+	Addr    string
+	Silence time.Duration // since its last acknowledgement, in whole seconds
 }
 
 // RequiresReplicas reports whether INFO shows that min-replicas-to-write is set.

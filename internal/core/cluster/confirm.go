@@ -48,6 +48,9 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 		return err
 	}
 
+	masters, _ := found.countMasters()
+	found.hasOneMaster = masters == 1 //mutant:LoneMasterVouched masters < 0
+
 	last := o.view
 	o.mu.Lock()
 	o.view = found.mergedView
@@ -112,7 +115,7 @@ func (o *Owners) confirmOrDrop(k int) {
 	switch owner := o.view.Owners[k]; {
 	case c == nil:
 	case owner.ID == c.owner.ID && owner.Addr == c.owner.Addr:
-		o.buckets[k].ConfirmEpoch(owner.Epoch, o.viewAsked)
+		o.buckets[k].Confirm(o.view.confirmation(owner, o.viewAsked))
 	default:
 		o.buckets[k].Drop()
 	}
@@ -151,24 +154,23 @@ func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (own
 	return owner, asked, err
 }
 
+// confirmation returns what v, whose lookup began at asked, says of owner.
+func (v *mergedView) confirmation(owner BucketOwner, asked clock.Moment) trust.Confirmation {
+	return trust.Confirmation{Addr: owner.Addr, ID: owner.ID, Epoch: owner.Epoch, AsOf: asked.Instant, IsOwnWord: v.hasOneMaster}
+}
+
 // Attach makes c the bucket's connection. The voter may have dialed several at once, and calls it on the one that it
-// keeps. Attach confirms the owner to the voter, and reports the previous owner if it was replaced. It returns the
-// connection check and the Watchdog of the shared connection.
+// keeps. It returns the connection check, with the lookup that has named the owner, and the Watchdog of the shared connection.
 func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	d := c.dialer
-	hello := c.link.hello
-	v := d.owners.buckets[c.bucket]
-	before := d.lastConnected
-	d.lastConnected = c.owner
 	d.lastAsked.Store(nil)
 
-	// Package trust needs the count of replicas and the previous owner to judge whether the bucket has missed a failover.
-	replicas := d.owners.lastView().countReplicas(c.owner.ID)
-	v.ConfirmOwner(trust.Owner{Epoch: c.owner.Epoch, Replicas: replicas, IsSame: before.ID == c.owner.ID}, c.asked)
-	if before.ID != "" && before.ID != c.owner.ID {
-		v.RecordReplaced(trust.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
-	}
+	// Package trust needs the count of replicas to judge whether the bucket has missed a failover.
+	view := d.owners.lastView()
+	owner := view.confirmation(c.owner, c.asked)
+	owner.Replicas = view.countReplicas(c.owner.ID)
 
 	d.owners.attach(c)
-	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered, Siblings: &c.link.siblings}, c.link.watchdog
+	hello := c.link.hello
+	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered, Siblings: &c.link.siblings, Owner: &owner}, c.link.watchdog
 }

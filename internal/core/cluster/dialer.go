@@ -22,11 +22,10 @@ type bucketDialer struct {
 	bucket int
 	name   string
 
-	lastDialed    atomic.Pointer[BucketOwner]  // the owner in the last attempt
-	lastAsked     atomic.Pointer[clock.Moment] // when the lookup began that showed it; nil once the bucket has connected
-	lastFailure   atomic.Pointer[failure]      // the last that the bucket got in an outage
-	lastConnected BucketOwner                  // the owner at the last Attach, whose calls never overlap
-	rounds        seenRounds                   // of Peers, whose calls never overlap
+	lastDialed  atomic.Pointer[BucketOwner]  // the owner in the last attempt
+	lastAsked   atomic.Pointer[clock.Moment] // when the lookup began that showed it; nil once the bucket has connected
+	lastFailure atomic.Pointer[failure]      // the last that the bucket got in an outage
+	rounds      seenRounds                   // of Peers, whose calls never overlap
 }
 
 func (d *bucketDialer) Node() string       { return d.name }

@@ -81,3 +81,6 @@ func (o *Owners) fetchMembers(ctx context.Context, addr string) (locate.Members,
 	}
 	return membersIn(r[0].Value), r[0].Err
 }
+
+// IsAbandoned is [locate.Home.IsAbandoned] for the Cluster.
+func (o *Owners) IsAbandoned() bool { return o.home.IsAbandoned() }

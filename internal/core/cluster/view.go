@@ -23,6 +23,7 @@ type mergedView struct {
 	listed       []string           // the keys of listings, in the order of the lines
 	entries      map[nodeEntry]bool // every distinct member entry in the replies
 	routes       map[string]route   // by the address of each member
+	hasOneMaster bool               // set once the lookup has succeeded
 }
 
 // BucketOwner is the master that owns a bucket, with its config epoch.

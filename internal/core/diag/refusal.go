@@ -125,8 +125,17 @@ func RefusesLocks(err error) bool {
 	case "OOM", "MISCONF", "NOREPLICAS", "BUSY":
 		return true
 	}
-	return false
+	_, isDoubt := errtype.As[doubt](hinted.Err)
+	return isDoubt
 }
+
+// doubt is a sign that another server may grant the same locks.
+type doubt string
+
+func (d doubt) Error() string { return string(d) }
+
+// Doubt returns the error of a node whose answers do not count because of such a sign. [RefusesLocks] is true of it.
+func Doubt(sign, do string) error { return &Hinted{Err: doubt(sign), Do: do} }
 
 // DropsConn reports whether a server's error means that the connection leads to the wrong server, or to one that is not
 // ready. A new connection may reach a different server.

@@ -2,46 +2,36 @@ package hedge
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file tells whether a node's server has so many clients that their handshakes could overload it. The connection check
-// shows their number.
+// This file tells whether so many Lockers use a node that their handshakes could overload its server. The server's connections are
+// no sign of that, since most are usually the idle ones of an application's pools. So the Lockers count one another.
 
-// crowdSize is the number of connections from which a server is crowded. The n-th Locker to connect sees at least n, so fewer
-// than crowdSize Lockers take a server for quiet, however large the fleet is.
-const crowdSize = 200
+// CrowdSize is the number of Lockers from which a server is crowded. Their probes take a tenth of a core at 1 ms for a handshake.
+// Without TLS it takes unencryptedFactor times as many.
+const (
+	CrowdSize         = 100
+	unencryptedFactor = 10
+)
 
-// crowdMemory is for how long a server stays crowded although it shows fewer clients. After a restart or a failover, the
+// crowdMemory is for how long a server stays crowded although it shows fewer Lockers. After a restart or a failover, the
 // crowd is on its way.
 const crowdMemory = 2 * time.Minute
 
-// The first Lockers of a fleet find its server quiet. So a new Locker counts again after firstRecount, and then whenever
-// its age has doubled, for as long as the number grows. After lastRecount the regular checks do.
-const (
-	firstRecount = 2 * time.Second
-	lastRecount  = time.Minute
-)
-
-// crowd is what the connection checks of a node have shown. The times are monotonic.
+// crowd is what is known of a node's clients.
 type crowd struct {
-	isFleet atomic.Bool // see RecordFleet
-
-	mu      sync.Mutex
-	clients int           // of the last count
-	size    int           // the largest recent count; 0 if the server is not crowded
-	largeAt time.Duration // when a server last showed that
-
-	firstAt    time.Duration // of the first count
-	recountAge time.Duration // the time after firstAt at which the next is due; 0 if none is
-	recounted  int           // clients, when the last recount was sent
+	mu          sync.Mutex
+	connections int           // in the last connection check
+	from        int           // how many Lockers make its server crowded
+	size        int           // the largest recent count of Lockers; 0 if the server is not crowded
+	largeAt     time.Duration // monotonic: when that was counted
 }
 
-// RecordClients records how many connections a server of the node has at the monotonic time now.
-func (p *Patience) RecordClients(clients int, now time.Duration) {
+// RecordConnections records how many connections a server of the node has, and whether it is reached without TLS.
+func (p *Patience) RecordConnections(connections int, isUnencrypted bool) {
 	if p == nil {
 		return
 	}
@@ -50,71 +40,51 @@ func (p *Patience) RecordClients(clients int, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	// A server that hides its clients shows 0, and another count would show no more.
-	if c.clients == 0 && clients > 0 {
-		c.firstAt = now
-		c.recountAge = NewJitter().Shorten(firstRecount)
-	}
-	c.clients = clients
-
-	// After a failover the first clients find only a part of the crowd, so a lower count replaces only an old one.
-	if clients >= c.size || now-c.largeAt >= crowdMemory {
-		c.size = clients
-		c.largeAt = now
-	}
-	if c.size < crowdSize {
-		c.size = 0
+	c.connections = connections
+	c.from = CrowdSize
+	if isUnencrypted {
+		c.from *= unencryptedFactor
 	}
 }
 
-// TakeRecount reports whether a batch that is sent at the monotonic time now should carry a connection check. If so, the next
-// is due only later.
-func (p *Patience) TakeRecount(now time.Duration) bool {
-	if p == nil {
-		return false
-	}
+// MayBeCrowded reports whether the Lockers are worth counting. The first of a fleet find few connections, and stay uncounted
+// until their next connection check.
+func (p *Patience) MayBeCrowded() bool {
+	c := &p.crowd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.size > 0 || 3*c.connections > c.from
+}
 
+// RecordLockers records how many Lockers use the node at the monotonic time now.
+func (p *Patience) RecordLockers(lockers int, now time.Duration) {
 	c := &p.crowd
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	age := now - c.firstAt
-	if c.recountAge == 0 || age < c.recountAge {
-		return false
+	// After a failover the first clients find only a part of the crowd, so a lower count replaces only an old one.
+	if lockers >= c.size || now-c.largeAt >= crowdMemory {
+		c.size = lockers
+		c.largeAt = now
 	}
-
-	hasGrown := c.clients > c.recounted
-	c.recounted = c.clients
-	c.recountAge = 2 * age
-	if !hasGrown || c.recountAge >= lastRecount {
-		c.recountAge = 0
+	if c.size < c.from {
+		c.size = 0
 	}
-	return hasGrown
 }
 
 // IsCrowded reports whether the node's server is crowded.
 func (p *Patience) IsCrowded() bool { return p.Crowd() > 0 }
 
-// RecordFleet records whether other Lockers are known to use the node. A crowd alone may be the pools of an application.
-func (p *Patience) RecordFleet(isFleet bool) {
-	if p != nil {
-		p.crowd.isFleet.Store(isFleet)
-	}
-}
+// reconnectTime is what a Locker's two TLS handshakes cost a server with a key of RSA 2048, doubled since it has other work too.
+const reconnectTime = 4 * time.Millisecond
 
-// handshakeTime is twice what a TLS handshake costs a server with a key of RSA 2048, since the server has other work too.
-const handshakeTime = 2 * time.Millisecond
-
-// fleetRound returns how long the server of a known fleet may need to open each of its connections anew, and otherwise 0. If
-// the clients tried again sooner, it would never catch up. The limit lets two steps of a dial use up their overtime.
+// fleetRound returns how long a crowded server may need to connect each of its Lockers anew. If they tried again sooner, it would
+// never catch up. The limit lets two steps of a dial use up their overtime.
 func (p *Patience) fleetRound() time.Duration {
-	if p == nil || !p.crowd.isFleet.Load() {
-		return 0
-	}
-	return min(clock.Of(int64(p.Crowd()), handshakeTime), 2*Overtime)
+	return min(clock.Of(int64(p.Crowd()), reconnectTime), 2*Overtime)
 }
 
-// Crowd returns the most connections that the node's server has shown lately, or 0 if it is not crowded.
+// Crowd returns the most Lockers that have used the node lately, or 0 if its server is not crowded.
 func (p *Patience) Crowd() int {
 	if p == nil {
 		return 0

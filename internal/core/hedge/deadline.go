@@ -7,11 +7,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file follows by when a Locker needs an answer. A lease counts only once its renewal is due.
+// This file follows by when a Locker needs an answer. A lease counts from when its renewal is due until that succeeds, or the
+// lease ends.
 
-// renewalMemory is for how long a renewal counts. One that stays unanswered is recorded again, at least once a second. That of
-// Lease.Extend is not, and must outlast one whole pause.
-const renewalMemory = CrowdPause
+// recordedEvery is the longest time between two records of a renewal that the scheduler repeats. Lease.Extend is recorded once.
+const recordedEvery = 1250 * time.Millisecond
 
 // deadline is the soonest end of the leases whose renewals were lately due.
 type deadline struct {
@@ -29,13 +29,20 @@ func (d *Demand) RecordRenewal(end, now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	// A lease that still waited would have been recorded again by now. Its place goes to the next before it is forgotten.
-	isOutdated := now-l.recordedAt >= renewalMemory/2
+	// A lease that is not recorded again may have been released, so its place goes to the next.
+	isOutdated := now-l.recordedAt >= recordedEvery
 	if !l.isSet || isOutdated || end <= l.end {
 		l.end = end
 		l.recordedAt = now
 		l.isSet = true
 	}
+}
+
+// RecordRenewed records that the lease which [Demand.RecordRenewal] was given with end has been renewed.
+func (d *Demand) RecordRenewed(end time.Duration) {
+	d.deadline.mu.Lock()
+	defer d.deadline.mu.Unlock()
+	d.deadline.isSet = d.deadline.isSet && d.deadline.end != end
 }
 
 // SetGrace records that the holders stop their work so long before a lease ends, as "redlock run" does.
@@ -66,5 +73,5 @@ func (d *Demand) leaseLeft() (left time.Duration, isDue bool) {
 	if l.isExiting {
 		return 0, true
 	}
-	return l.end - l.grace - now, l.isSet && now-l.recordedAt < renewalMemory
+	return l.end - l.grace - now, l.isSet && now < l.end
 }

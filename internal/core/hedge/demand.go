@@ -11,7 +11,7 @@ import (
 const RestAfter = 5 * time.Second
 
 // wakeAfter is the time without calls after which a call gets an attempt of its own. Calls that are so far apart also cost a
-// healthy endpoint a connection each.
+// healthy address a connection each.
 const wakeAfter = 2 * time.Second
 
 // Need says what depends on a Locker's connections, and so how often it may try a server that is in trouble.

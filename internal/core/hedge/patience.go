@@ -12,7 +12,7 @@ import (
 // request, only another connection helps. If the server is overloaded, the handshake makes more requests late, and a fleet can
 // keep the server down that way. The two look alike, so a second connection needs one of these reasons:
 //
-//   - The server has few clients, so that their handshakes cannot overload it.
+//   - Few Lockers use the server, so that their handshakes cannot overload it.
 //   - The connection is cut off: the server's host does not acknowledge what was sent.
 //   - A renewal has used up a quarter of the time that its lease had left, or the Locker closes.
 //   - Callers have waited for seconds.
@@ -20,7 +20,7 @@ import (
 // These limit a rate, and are no timeouts.
 const (
 	// CrowdPause is for how long callers wait before they are a reason for a second connection. It is also the pause of other
-	// retries on a crowded server. Less its jitter, it is still about the interval of a healthy endpoint's probes.
+	// retries on a crowded server. Less its jitter, it is still about the interval of a healthy address's probes.
 	CrowdPause = 2500 * time.Millisecond
 	// restingPause replaces it if no caller waits, and limits it on an overloaded server. Idle dials are as far apart.
 	restingPause = 8 * time.Second

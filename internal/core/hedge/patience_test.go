@@ -46,15 +46,16 @@ func TestPatience_ASecondConnectionNeedsAReason(t *testing.T) {
 			CrowdPause * 3 / 4, CrowdPause,
 		},
 		"nor is a restart, which sends the crowd away": {
-			func(s *silence) { s.patience.RecordClients(1, s.now()+crowdMemory-time.Second) },
+			func(s *silence) { s.patience.RecordLockers(1, s.now()+crowdMemory-time.Second) },
 			CrowdPause * 3 / 4, CrowdPause,
 		},
-		"the crowd has left for good": {func(s *silence) { s.patience.RecordClients(1, s.now()+crowdMemory) }, nodeTimeout, nodeTimeout},
+		"the crowd has left for good": {func(s *silence) { s.patience.RecordLockers(1, s.now()+crowdMemory) }, nodeTimeout, nodeTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &silence{patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
-				s.patience.RecordClients(crowdSize, s.now())
+				s.patience.RecordConnections(CrowdSize, false)
+				s.patience.RecordLockers(CrowdSize, s.now())
 				w := NewWatchdog(nodeTimeout, nil, &Pace{Patience: s.patience}, new(sync.WaitGroup), Alarms{OnSilent: func(context.Context) {}})
 				defer w.Stop()
 
@@ -75,7 +76,7 @@ func TestPatience_GrowsWithTheBacklogOfACrowdedServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 3 * time.Second
 		pace := &Pace{Patience: NewPatience(NewDemand(clock.System(), func() bool { return true }))}
-		pace.Patience.RecordClients(crowdSize, 0)
+		pace.Patience.RecordLockers(CrowdSize, 0)
 		w := NewWatchdog(nodeTimeout, nil, pace, new(sync.WaitGroup), Alarms{OnSlow: func() {}})
 		defer w.Stop()
 		waitAfter := func(trip time.Duration, err error) time.Duration {
@@ -95,7 +96,7 @@ func TestPatience_GrowsWithTheBacklogOfACrowdedServer(t *testing.T) {
 func TestPatience_ALongWaitIsReportedLateOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPatience(NewDemand(clock.System(), func() bool { return true }))
-		p.RecordClients(crowdSize, 0)
+		p.RecordLockers(CrowdSize, 0)
 
 		began := time.Now()
 		var reports []time.Duration
@@ -109,31 +110,63 @@ func TestPatience_ALongWaitIsReportedLateOnce(t *testing.T) {
 	})
 }
 
-func TestCrowd_RecountsEndWhenTheNumberStopsGrowing(t *testing.T) {
-	p := NewPatience(nil)
-	recounts := 0
-	for now := time.Duration(0); now < lastRecount; now += time.Second {
-		if isFirst := now == 0; isFirst || p.TakeRecount(now) {
-			p.RecordClients(10, now)
-			recounts++
-		}
+func TestCrowd_IsOfLockersWhoseHandshakesAreABurden(t *testing.T) {
+	for name, c := range map[string]struct {
+		lockers                  int
+		isUnencrypted, isCrowded bool
+	}{
+		"a few":            {lockers: CrowdSize - 1},
+		"many":             {lockers: CrowdSize, isCrowded: true},
+		"many without TLS": {lockers: CrowdSize*unencryptedFactor - 1, isUnencrypted: true},
+		"far more without": {lockers: CrowdSize * unencryptedFactor, isUnencrypted: true, isCrowded: true},
+	} {
+		const idleConnections = 9000
+		p := NewPatience(nil)
+		p.RecordConnections(idleConnections, c.isUnencrypted)
+		p.RecordLockers(c.lockers, time.Hour)
+
+		require.Equal(t, c.isCrowded, p.IsCrowded(), name)
 	}
-	require.Equal(t, 2, recounts, "the first count, and one that shows the same")
+}
+
+func TestDeadline_LastsUntilTheRenewalSucceedsOrTheLeaseEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const leaseLeft = 20 * time.Second
+		d := NewDemand(clock.System(), nil)
+		record := func() (end time.Duration) {
+			now := clock.Quick(d.clock).Mono
+			d.RecordRenewal(now+leaseLeft, now)
+			return now + leaseLeft
+		}
+		isDue := func() bool {
+			_, isDue := d.leaseLeft()
+			return isDue
+		}
+
+		record()
+		time.Sleep(leaseLeft - time.Second)
+		require.True(t, isDue(), "a manual Extend is recorded only once")
+		time.Sleep(time.Second)
+		require.False(t, isDue())
+
+		end := record()
+		d.RecordRenewed(end + time.Second)
+		require.True(t, isDue(), "that was another lease")
+		d.RecordRenewed(end)
+		require.False(t, isDue())
+	})
 }
 
 func TestFleet_WaitsAsLongAsItsServerNeeds(t *testing.T) {
 	const clients = 5000
 	p := NewPatience(nil)
-	p.RecordClients(clients, time.Second)
-	require.LessOrEqual(t, p.newWait(time.Now()).crowded(), CrowdPause, "the connections may be an application's")
-
-	p.RecordFleet(true)
-	least := Jitter(1).Shorten(clients * handshakeTime)
+	p.RecordLockers(clients, time.Second)
+	least := Jitter(1).Shorten(clients * reconnectTime)
 	require.GreaterOrEqual(t, p.newWait(time.Now()).crowded(), least)
 
-	p.RecordClients(crowdSize, 2*time.Second)
+	p.RecordLockers(CrowdSize, 2*time.Second)
 	require.Equal(t, clients, p.Crowd(), "after a failover the others are on their way")
 
-	p.RecordClients(crowdSize, time.Second+crowdMemory)
-	require.Equal(t, crowdSize, p.Crowd())
+	p.RecordLockers(CrowdSize, time.Second+crowdMemory)
+	require.Equal(t, CrowdSize, p.Crowd())
 }

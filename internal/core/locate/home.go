@@ -43,6 +43,10 @@ type Home struct {
 	// addresses. It is nil if there was none.
 	doubtedAt *clock.Instant
 
+	// abandonedAt is when the first of an unbroken series of probes has found only strangers at the configured addresses. It is zero
+	// if the last one has not.
+	abandonedAt time.Time
+
 	probeCredit float64 // the part of its next probe that the client of a crowded server has waited for; 0 at first
 }
 
@@ -152,6 +156,7 @@ func (s *Search) LeaveIfReplaced(m Miss) (hasLeft bool) {
 	}
 
 	h.former = h.members
+	h.abandonedAt = time.Time{}
 	h.misled = nil
 	h.setMembers(nil)
 	return true

@@ -2,6 +2,7 @@ package locate
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 
 // This file asks where the configured addresses of a deployment lead now. home.go has the rules that judge the replies.
 
-// crowdProbeGap is the mean time between two probes of all clients of a crowded server together, if each has one connection.
+// crowdProbeGap is the mean time between two probes of all clients of a crowded server together.
 const crowdProbeGap = 250 * time.Millisecond
 
 // ProbesPerInterval returns how many probes that serve only a warning a client makes in an interval, on average. It is at most 1.
@@ -29,7 +30,7 @@ func (h *Home) PlanProbe(interval time.Duration, crowd int) (delay time.Duration
 
 	// A client that has left a deployment may be locking on strangers, and only its own probe brings it back (hazard H44).
 	hasLeft := len(h.former) > 0
-	if crowd == 0 || hasLeft {
+	if crowd == 0 || hasLeft || !h.abandonedAt.IsZero() {
 		return 0, true
 	}
 
@@ -64,6 +65,7 @@ func (h *Home) Probe(ctx context.Context, p Prober) (strangers []string) {
 
 	shown := p.askAll(ctx)
 	s.shown = shown
+	defer func() { s.noteAbandoned() }()
 	if len(s.strangers()) == 0 {
 		return nil
 	}
@@ -80,6 +82,28 @@ func (h *Home) Probe(ctx context.Context, p Prober) (strangers []string) {
 	s = h.NewSearch(p.Configured)
 	s.shown = shown
 	return s.strangers()
+}
+
+// noteAbandoned records whether a new client would find only strangers, as far as the probe s shows.
+func (s *Search) noteAbandoned() {
+	h := s.home
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	switch {
+	case len(s.strangers()) == 0 || slices.ContainsFunc(s.configured, s.leadsHome):
+		h.abandonedAt = time.Time{}
+	case h.abandonedAt.IsZero():
+		h.abandonedAt = time.Now()
+	}
+}
+
+// IsAbandoned reports whether the configured addresses have led only to another deployment for longer than a name stays stale. New
+// clients then lock there, so the votes of this deployment must not count.
+func (h *Home) IsAbandoned() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.abandonedAt.IsZero() && time.Since(h.abandonedAt) >= LeaveInDoubtAfter
 }
 
 // askAll returns the members that are shown at each configured address that answers in time.

@@ -35,9 +35,10 @@ type Batch struct {
 
 	// How things stood when the batch was sent. Its replies are judged by these, and not by what holds when they come.
 	sentAt      clock.Instant
-	followsLate bool // the reply before it was late; if this one is too, the node is down for callers (judgePace)
-	alone       bool // the connection had no other batch in flight (wasLate); never set for a bucket, which shares it
-	unprobed    bool // the server had no recent confirmation; if it needs one and gets none from this batch, the calls are sent again
+	followsLate bool          // the reply before it was late; if this one is too, the node is down for callers (judgePace)
+	alone       bool          // the connection had no other batch in flight (wasLate); never set for a bucket, which shares it
+	goesAhead   bool          // it has no confirmation, unless its own read of the record brings one
+	askedAt     clock.Instant // of its latest vote
 
 	written []chan<- struct{} // Call.Written of the callers' calls, which the driver signals
 	results []Result          // the answers, which Replied collects
@@ -65,10 +66,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 // be sent.
 func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled []Result) {
 	b = p.newBatch()
-	b.unprobed = p.Kind == trust.Plain && p.lacksProbe(now)
-
-	recounts := !due.goesAhead && p.Patience.TakeRecount(now.Mono)
-	if recounts || p.isHelloDue(now) {
+	if p.isHelloDue(now) {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {
@@ -76,7 +74,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	}
 	p.catchesUp = false
 
-	hasVotes, cancelled := p.addWaiting(b, now)
+	hasVotes, cancelled := p.addWaiting(b, due.goesAhead, now)
 
 	if due.purge {
 		b.purges = true
@@ -90,7 +88,9 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	if due.record {
 		p.addRead(b)
 	}
-	if hasVotes || due.check {
+
+	// A client that shares its probes sees the replicas only in its checks, and a waiter has no votes that would bring one.
+	if hasVotes || due.check || due.record {
 		b.checkAt = len(b.Calls)
 		b.Calls = append(b.Calls, p.trust.ClosingCheck(b.hasHello))
 		p.released.checks = false
@@ -101,7 +101,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 // addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
 // to those that no longer need to be sent. The calls that a late connection holds back (holdsBack) stay at the head of
 // the queue, in their order.
-func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
+func (p *Pipeline) addWaiting(b *Batch, goesAhead bool, now clock.Moment) (hasVotes bool, cancelled []Result) {
 	quarantined := p.trust.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
 	seen := 0                                    // how many calls of the queue have been examined
 	held := 0                                    // how many of those stay queued
@@ -109,12 +109,15 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancel
 	b.outAt = len(b.Calls)
 
 	for _, c := range p.queue {
-		if len(b.out) == maxBatch {
+		isHeldBack := p.holdsBack(c, held > 0)
+		awaitsLookup := !isHeldBack && !goesAhead && p.isUncovered(c)
+		if len(b.out) == maxBatch || awaitsLookup {
 			break
 		}
+
 		seen++
 		switch {
-		case p.holdsBack(c, held > 0):
+		case isHeldBack:
 			p.queue[held] = c
 			held++
 			if seen <= p.requeued {

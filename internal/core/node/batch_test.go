@@ -11,7 +11,7 @@ import (
 )
 
 func TestOnAFarLinkACallIsSentAtOnce(t *testing.T) {
-	r := newRig(t, trust.Plain, near+1)
+	r := newRig(t, trust.Address, near+1)
 	calls := []*Call{acquire("a"), acquire("b")}
 	for _, c := range calls {
 		r.submit(c)
@@ -21,7 +21,7 @@ func TestOnAFarLinkACallIsSentAtOnce(t *testing.T) {
 }
 
 func TestOnANearLinkCallsShareTheNextBatch(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	r.sendEach(acquire("a"))
 	r.submit(acquire("b"), acquire("c"))
 	r.wants(WantNothing)
@@ -35,7 +35,7 @@ func TestBatchesAndCallsInFlightAreBounded(t *testing.T) {
 		"calls":   {maxCallsOut / maxBatch, maxBatch},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, trust.Plain, far)
+			r := newRig(t, trust.Address, far)
 			for range c.batches {
 				r.submit(slices.Repeat([]*Call{plainRead()}, c.size)...)
 				r.sends()

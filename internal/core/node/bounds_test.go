@@ -22,7 +22,7 @@ func (stillClock) Instant() (mono, boot, wall time.Duration) { return time.Hour,
 // undrivenBuckets returns the buckets of a vote. They are connected over a far link, and only the test drives them.
 func undrivenBuckets(t *testing.T, n int) (parts []*Voter) {
 	for range n {
-		r := newRig(t, trust.Plain, far)
+		r := newRig(t, trust.Address, far)
 		v := NewVoter(r.p.Config, nil, stillClock{}, Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
 		v.pipeline = r.p
 		v.driven = true

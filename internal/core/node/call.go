@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
@@ -43,9 +44,10 @@ type Call struct {
 	Written chan<- struct{}
 
 	// What has happened to it. The pipeline sets these (rerun.go, late.go), and never clears them.
-	resumed   bool // an earlier run found that the server lacked its script (NOSCRIPT), or denied one shared with other calls
-	retried   bool // the single retry is used up: by a broken connection, a connection check or an extend's missed deadline
-	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline
+	askedAt   clock.Instant // when it was submitted, which is no earlier than the time from which its vote counts
+	resumed   bool          // an earlier run found that the server lacked its script (NOSCRIPT), or denied one shared with other calls
+	retried   bool          // the single retry is used up: by a broken connection, a connection check or an extend's missed deadline
+	abandoned bool          // the caller has been told that the node is silent; the reply only updates the pipeline
 }
 
 // hasEndedToken reports whether the call belongs to an attempt or a lease that has ended.

@@ -14,7 +14,7 @@ import (
 
 // A grant whose connection breaks before the closing check is no vote.
 func TestNoVoteWithoutItsClosingCheck(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	first := acquire("x")
 	r.submit(first, acquire("y"))
 	b := r.sends(backend.Acquire, backend.Acquire, backend.Check)
@@ -26,7 +26,7 @@ func TestNoVoteWithoutItsClosingCheck(t *testing.T) {
 
 // The closing check of a call's first batch does not cover its second run.
 func TestAResumedCallHasItsOwnClosingCheck(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	r.submit(acquire("x"))
 	r.sends(backend.Acquire, backend.Check)
 	require.Empty(t, r.reply(0))
@@ -39,7 +39,7 @@ func TestAResumedCallHasItsOwnClosingCheck(t *testing.T) {
 }
 
 func TestEachBatchInFlightIsJudgedByItsOwnClosingCheck(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	r.sendEach(acquire("x"), acquire("y"))
 	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote())
 	r.mem.Flush()
@@ -48,7 +48,7 @@ func TestEachBatchInFlightIsJudgedByItsOwnClosingCheck(t *testing.T) {
 
 // An operator can read and break a lock on a node that may not vote, but a run record does not count there.
 func TestOnlyACheckedEvaluationFailsWithTheClosingCheck(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	evaluation := func(checked bool) *Call {
 		own := backend.Evaluation{Script: scripts.Load("idle"), Keys: []string{"k"}, Checked: checked, Outcome: backend.Integer.Outcome}.Call("")
 		return &Call{Op: own.Op, Own: &own}

@@ -26,9 +26,6 @@ type Config struct {
 	Lag          time.Duration   // how long a replaced master of this vote may continue to grant locks
 }
 
-// IsGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.
-func (c Config) IsGroup() bool { return c.Kind == trust.Sentinel || c.Kind == trust.Endpoint }
-
 // Keys describes the keys that the node's user must be allowed, for the advice on a refusal.
 func (c Config) Keys() diag.Keys { return c.Deployment.Keys(c.ClusterVotes > 0) }
 
@@ -40,7 +37,7 @@ func (c Config) spec() seal.Spec {
 }
 
 // sealCall returns a call of op with the keys of the node's seal.
-func (c Config) sealCall(op backend.Op) backend.Call { return c.Deployment.Call(op, c.Lag != 0) }
+func (c Config) sealCall(op backend.Op) backend.Call { return c.Deployment.Call(op, c.Kind.HasTerms()) }
 
 // helloCall returns the node's connection check.
 func (c Config) helloCall() backend.Call {

@@ -22,9 +22,9 @@ func TestAnIdleMasterIsNotConfirmed(t *testing.T) {
 }
 
 func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
-	for kind, every := range map[trust.Kind]time.Duration{trust.Sentinel: SentinelEvery, trust.Endpoint: ConfirmEvery} {
+	for kind, every := range map[trust.Kind]time.Duration{trust.Sentinel: SentinelEvery, trust.Bucket: ConfirmEvery} {
 		r := newRig(t, kind, far)
-		r.now = r.p.trust.Status(r.at()).ConfirmedAt.Mono + every - 1
+		r.now = r.p.trust.Status(r.at()).Confirmed.AsOf.Mono + every - 1
 		r.sendEach(acquire("early"))
 		r.now++
 		r.submit(acquire("due"))
@@ -42,7 +42,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 
 func TestAMasterIsConfirmedBeforeTheCallAfterIdleness(t *testing.T) {
 	r := newRig(t, trust.Sentinel, far)
-	r.now = r.p.trust.Status(r.at()).ConfirmedAt.Mono + trust.ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
+	r.now = r.p.trust.Status(r.at()).Confirmed.AsOf.Mono + trust.ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
 	r.submit(acquire("x"))
 	r.wants(WantConfirm)
 	r.wants(WantNothing)
@@ -82,28 +82,31 @@ func TestAReleaseAfterIdlenessIsSentBeforeTheClose(t *testing.T) {
 	r.sends(backend.Release)
 }
 
-func TestAServerWithManyClientsIsProbedLessOften(t *testing.T) {
-	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
-		r := coldRig(t, trust.Plain)
-		dialled := r.now
-		r.p.mustDial = true
-		r.dial(nil)
-		b := r.sends(backend.Hello)
-		require.NoError(t, r.mem.Exec(r.session, b.Calls, b.Replies))
-		b.Replies[0].Facts.Replicas = 1
-		b.Replies[0].Facts.Clients = clients
-		r.p.Replied(nil, r.at())
+// A slow probe must not starve the calls that wait for it, although later ones keep coming.
+func TestAProbeServesTheCallsThatCameInTimeForIt(t *testing.T) {
+	r := newRig(t, trust.Address, far)
+	r.now += time.Minute
+	early, late := acquire("early"), acquire("late")
+	r.submit(early)
+	r.wants(WantConfirm)
+	began := r.at()
 
-		require.False(t, r.p.isConfirmDue(at(dialled+due-1)))
-		require.True(t, r.p.isConfirmDue(at(dialled+due)))
-	}
+	r.now += r.p.trust.Slack() + time.Millisecond
+	r.submit(late)
+	r.p.Confirm(trust.Reached(r.identify(), began.Instant), r.at())
+	require.Empty(t, r.p.confirmed(nil, r.at()))
+
+	r.wants(WantConfirm)
+	require.Equal(t, []*Call{early}, r.sends().out)
+	r.wants(WantNothing)
+	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote())
 }
 
 func TestABucketReconnectsIfItsEpochRoseUnobserved(t *testing.T) {
 	r := newRig(t, trust.Bucket, far)
 	r.now += time.Hour
 
-	r.p.confirmEpoch(2, r.at(), r.at())
+	r.p.Confirm(trust.Confirmation{Epoch: 2, AsOf: r.at().Instant}, r.at())
 
 	r.wants(WantHangUp)
 }

@@ -23,7 +23,8 @@ type sharedConn interface {
 // dialled is a connection that the pipeline does not use yet.
 type dialled struct {
 	conn     backend.Conn
-	greeting *Greeting // nil if it has had no connection check
+	began    clock.Instant // when its dial did
+	greeting *Greeting     // nil if it has had no connection check
 }
 
 func (d dialled) close() {
@@ -69,17 +70,19 @@ func (v *Voter) dial() {
 		if p.isVoterClosing {
 			return nil // an aborted dial says nothing about the node
 		}
+		p.dialBegan = d.began
 		return p.Dialled(err, d.greeting, now)
 	})
 }
 
 // open makes one attempt to connect.
 func (v *Voter) open(ctx context.Context) (dialled, error) {
+	began := clock.Quick(v.clock).Instant
 	conn, err := v.dialer.Dial(ctx, v.pipeline.Timeout)
 	if err != nil {
 		return dialled{}, err
 	}
-	return dialled{conn: conn}, nil
+	return dialled{conn: conn, began: began}, nil
 }
 
 // openAndGreet is like open, but also waits for a connection check. A handshake alone does not show that a connection is

@@ -20,9 +20,9 @@
 //
 // # Following the master
 //
-// While calls are being sent, the pipeline has its [Follower] look up the master (confirm.go) or probe the address
-// (probe.go), for which the clients of a busy server take turns (shared.go). It leaves a master that was replaced (master.go). An idle pipeline notices a restart by the server's
-// hang-up (idle.go). standing.go reports what the answers show, for the log and the hooks.
+// While calls are being sent, the pipeline has its [Follower] look up the master (confirm.go). The clients of a crowded address
+// take turns at that (shared.go). It leaves a master that was replaced (master.go). An idle pipeline notices a restart by the
+// server's hang-up (idle.go). standing.go reports what the answers show, for the log and the hooks.
 //
 // # When a node is slow
 //

@@ -11,13 +11,14 @@ import (
 // Event reports that a node went down or came up, or a condition to warn about or act on.
 type Event struct {
 	Up            bool
-	Replaceable   bool // a Sentinel group's master lacks min-replicas-to-write
-	SealRefused   bool // the server refused to store its seal; Err says why
-	SealIgnored   bool // the server has another client's seal, which test mode ignores
-	Moved         bool // another server is the master now
-	IsLate        bool // the node is down, but its connection goes on and may still answer; Err says why
-	GaveUp        bool // the connection of a node that is down has ended
-	asksOldMaster bool // the replaced master should be asked whether it has stepped down
+	Replaceable   bool            // a Sentinel group's master lacks min-replicas-to-write
+	SealRefused   bool            // the server refused to store its seal; Err says why
+	SealIgnored   bool            // the server has another client's seal, which test mode ignores
+	Moved         bool            // another server is the master now
+	IsLate        bool            // the node is down, but its connection goes on and may still answer; Err says why
+	GaveUp        bool            // the connection of a node that is down has ended
+	asksOldMaster bool            // the replaced master should be asked whether it has stepped down
+	outranked     trust.Outranked // the address has moved away from this server
 	Err           error
 
 	// What the answers of a node show (standing.go).
@@ -88,6 +89,11 @@ func (p *Pipeline) takeNotices() {
 			p.reports.addOnce(&p.reports.hasIgnoredSeal, Event{SealIgnored: true})
 		case trust.NewOrigin:
 			p.inquiry = inquiry{out: p.inquiry.out} // a round in progress must still end before the next begins
+		case trust.MasterMoved:
+			p.reports.add(Event{Moved: true})
+			p.reports.askOldMaster()
+		case trust.MasterOutranked:
+			p.reports.add(Event{outranked: notice.Outranked})
 		case trust.OthersAffected:
 			p.reports.wakeOthers = true
 		}

@@ -40,7 +40,7 @@ func TestAnIdleVoterForgetsExpiredReleases(t *testing.T) {
 }
 
 func TestAnOwedDeleteExpiresOnlyAfterAReply(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	owedAfter := func(d time.Duration) int {
 		r.now += d
 		r.p.dropExpired(r.at())

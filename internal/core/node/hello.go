@@ -44,7 +44,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 
 	knownSeal := p.trust.Status(now).Seal
 	if err == nil {
-		err = p.trust.ReadGreeting(trust.Hello{Reply: r, Sent: b.sentAt, IsOutdated: p.wasDroppedSinceDial()}, p.dialBegan, now)
+		err = p.trust.ReadGreeting(trust.Hello{Reply: r, Sent: b.sentAt}, p.dialBegan, now)
 	} else {
 		err = diag.Explain(err) // err may contain the server's reason for closing the connection
 	}
@@ -71,7 +71,7 @@ func (p *Pipeline) explainGreeting(err error) error {
 // readHello processes a connection check on an open connection, and returns why the server cannot vote, or nil.
 func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
 	knownSeal := p.trust.Status(now).Seal
-	err := p.trust.ReadHello(trust.Hello{Reply: r, Sent: sent, IsOutdated: p.isEndingConn}, now)
+	err := p.trust.ReadHello(trust.Hello{Reply: r, Sent: sent}, now)
 	if err == nil {
 		p.learnHello(r, knownSeal, sent, now)
 	}
@@ -107,7 +107,7 @@ func (p *Pipeline) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 		p.server.killRefused = f.KillRefused
 	}
 
-	p.Patience.RecordClients(f.Clients, now.Mono)
+	p.Patience.RecordConnections(f.Clients, f.IsUnencrypted)
 	p.pace.rtt.measure(now.Mono-sent.Mono, now.Mono)
 	p.warnIfReplaceable(f)
 }
@@ -117,13 +117,17 @@ func (p *Pipeline) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 type Greeting struct {
 	Reply          backend.Reply
 	Sent, Answered clock.Instant
-	Siblings       *Siblings // nil unless buckets share the connection
+
+	// These are nil unless buckets share the connection.
+	Siblings *Siblings
+	Owner    *trust.Confirmation // the lookup that has led to it
 }
 
 // adopt opens the pipeline if g, a check that the connection has already had, passes. That saves a round trip. The
 // pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
-	hasPassed, isNews := p.trust.AdoptGreeting(&g.Reply, g.Sent, g.Answered)
+	hasPassed, isNews := p.trust.AdoptGreeting(&g.Reply, p.dialBegan, g.Sent, g.Answered)
+	p.takeNotices()
 	if !hasPassed {
 		return // the greeting may be out of date, so run our own check
 	}

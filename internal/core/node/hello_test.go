@@ -13,7 +13,7 @@ import (
 )
 
 func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
-	r := newRig(t, trust.Plain, far) // far, so that a second batch would have room
+	r := newRig(t, trust.Address, far) // far, so that a second batch would have room
 	r.p.drop()
 	r.wants(WantHangUp)
 	r.submit(acquire("x"))
@@ -27,7 +27,7 @@ func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
 
 // The closing checks of these batches pass: only the connection check sees that the server has changed.
 func TestAFailedConnectionCheckVoidsTheVotesInFlight(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	r.now += helloEvery + 1
 	r.submit(acquire("x"))
 	first := r.sends(backend.Hello, backend.Acquire, backend.Check)
@@ -58,7 +58,7 @@ func (r *rig) greeting() *Greeting {
 
 func TestASharedGreetingSavesARoundTrip(t *testing.T) {
 	for _, passes := range []bool{true, false} {
-		r := coldRig(t, trust.Plain)
+		r := coldRig(t, trust.Address)
 		r.submit(acquire("x"))
 		r.dial(r.greeting())
 		require.Equal(t, far, r.p.pace.rtt.least())
@@ -72,7 +72,7 @@ func TestASharedGreetingSavesARoundTrip(t *testing.T) {
 
 func TestADoubtfulSharedGreetingIsRepeated(t *testing.T) {
 	t.Run("it shows a replica", func(t *testing.T) {
-		r := coldRig(t, trust.Plain)
+		r := coldRig(t, trust.Address)
 		g := r.greeting()
 		g.Reply.Master = false
 		r.submit(acquire("x"))
@@ -82,7 +82,7 @@ func TestADoubtfulSharedGreetingIsRepeated(t *testing.T) {
 		require.True(t, r.p.serves(), "the server was promoted since")
 	})
 	t.Run("the node was down", func(t *testing.T) {
-		r := coldRig(t, trust.Plain)
+		r := coldRig(t, trust.Address)
 		r.submit(acquire("x"))
 		r.wants(WantDial)
 		r.p.Dialled(io.EOF, nil, r.at())

@@ -7,7 +7,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
@@ -149,9 +148,10 @@ func (p *Pipeline) endIdleDials() {
 }
 
 // showsUse reports whether c comes from the program. The comparison of the node lists, which may follow the last lease
-// by some seconds, does not. Nor does the pipeline's write test.
+// by some seconds, does not. Nor do the count of the Lockers and the pipeline's write test.
 func (c *Call) showsUse() bool {
-	return c.Op != backend.Lists && c.Op != backend.Identify && !c.isWriteTest
+	isCount := c.Op == backend.Eval && c.Own.Eval.Script == backend.LockersScript
+	return c.Op != backend.Lists && !isCount && !c.isWriteTest
 }
 
 // recordCall tells the Locker's Demand of c and ends its idleness, if c comes from the program.
@@ -162,7 +162,7 @@ func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
 
 	d := p.Deployment
 	d.Demand.RecordCall(now.Mono)
-	p.inquiry.hasCallers = p.Kind == trust.Bucket
+	p.inquiry.hasCallers = true
 	d.endIdleness(c)
 }
 

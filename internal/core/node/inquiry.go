@@ -76,8 +76,8 @@ func (p *Pipeline) inquired(q trust.Question, peers trust.Peers, now clock.Momen
 	}
 }
 
-// largeCrowd is the number of connections from which the handshakes of all clients' inquiries would stall a server for seconds.
-const largeCrowd = 1000
+// largeCrowd is the number of Lockers from which the handshakes of all clients' inquiries would stall a server for seconds.
+const largeCrowd = 500
 
 // leavesInquiryToOthers reports whether the pipeline's rounds only reread the seal. One proof serves all clients, so of a large
 // fleet that shares its probes, only those query the servers that have had a turn to probe the new master.

@@ -135,15 +135,15 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 	return !freesLock
 }
 
-// hasSendable reports whether a queued call is not held back.
-func (p *Pipeline) hasSendable() bool {
+// firstSendable returns the first queued call that is not held back, or nil.
+func (p *Pipeline) firstSendable() *Call {
 	for i, c := range p.queue {
 		// The loop gets past a call only if that is held back, so every call but the first is behind one.
 		if !p.holdsBack(c, i > 0) {
-			return true
+			return c
 		}
 	}
-	return false
+	return nil
 }
 
 // renews reports whether b has any extend, be it a renewal (Call.Renews) or not. It reads only b.Calls, and so needs no

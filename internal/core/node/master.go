@@ -13,59 +13,44 @@ import (
 // backing counts from before its request, so the successor's quarantine outlasts them. Under Sentinel they give no vote at
 // all after a failover, since the old master's seal has an earlier term than the lookup has shown.
 
-// lookupOf describes a lookup that began at asked, and has just ended.
-func (p *Pipeline) lookupOf(asked clock.Instant, now clock.Moment) trust.Lookup {
-	return trust.Lookup{Began: asked, Ended: now.Instant, ReplyTime: p.replyTime()}
+// Confirm records the result of a lookup, and leaves any other master.
+func (v *Voter) Confirm(c trust.Confirmation) {
+	v.change(func(p *Pipeline) { p.Confirm(c, clock.Quick(v.clock)) })
 }
 
-// confirmMaster records that a lookup that began at asked has confirmed m as the master of a Sentinel group or an
-// endpoint. moved says that m is another server than before.
-func (p *Pipeline) confirmMaster(m trust.MasterInfo, moved bool, asked, now clock.Moment) {
-	p.endLookupWait(now)
-	p.trust.ConfirmMaster(m, moved, p.lookupOf(asked.Instant, now))
-	if moved {
-		p.leaveOldMaster()
-	}
-}
-
-// confirmOwner records that a lookup that began at asked has named o as the owner of the bucket, which is connecting.
-func (p *Pipeline) confirmOwner(o trust.Owner, asked, now clock.Moment) {
-	p.endLookupWait(now)
-	p.trust.ConfirmOwner(o, p.lookupOf(asked.Instant, now))
-}
-
-// confirmEpoch records that a lookup that began at asked has named the same owner of a connected bucket, under epoch.
-func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
-	haveWaited := p.mustAwaitConfirmation(now)
-	mustReconnect := p.trust.ConfirmEpoch(epoch, p.lookupOf(asked.Instant, now))
-
-	switch {
-	case mustReconnect:
-		p.drop()
-	case haveWaited:
-		p.progressAt = now.Mono
-	}
-}
-
-// RecordProbe records that a probe that began at asked has reached d, and drops the connection to any other server.
-func (v *Voter) RecordProbe(d trust.Destination, asked clock.Moment) {
+// ConfirmBy is Confirm for a probe. If the Voter must leave its server, it goes on with the probe's connection, since the next dial
+// may not get there. It returns whether it has taken conn.
+func (v *Voter) ConfirmBy(c trust.Confirmation, conn backend.Conn) (isTaken bool) {
 	v.change(func(p *Pipeline) {
-		if asked.Mono < p.dialBegan.Mono {
-			return // the pipeline's own connection is newer
-		}
-
-		// The old server may still answer, but other clients now get their locks from the new one.
-		moved := p.trust.RecordProbe(d, asked.Instant, clock.Quick(v.clock).Instant)
-		if moved { //mutant:MoveIgnored false
-			p.leaveOldMaster()
+		hasLeft := p.Confirm(c, clock.Quick(v.clock))
+		isTaken = hasLeft && v.second.conn == nil && !p.isVoterClosing
+		if isTaken {
+			v.second = dialled{conn: conn, began: c.AsOf}
+			v.secondDrops = p.drops
 		}
 	})
+	return isTaken
 }
 
-// leaveOldMaster gives up the connection, since another server is the master now.
-func (p *Pipeline) leaveOldMaster() {
-	p.drop()
-	p.reports.add(Event{Moved: true})
+// EndOutranking is [trust.State.EndOutranking].
+func (v *Voter) EndOutranking(id string) { v.change(func(p *Pipeline) { p.trust.EndOutranking(id) }) }
+
+// Confirm records the result of a lookup, and reports whether it has given up the connection.
+func (p *Pipeline) Confirm(c trust.Confirmation, now clock.Moment) (hasLeft bool) {
+	if p.mustAwaitConfirmation(now) {
+		p.progressAt = now.Mono // the node timeout of the calls that have waited starts now
+	}
+
+	outcome := p.trust.Confirm(c, trust.Arrival{Now: now.Instant, ReplyTime: p.replyTime()})
+	p.takeNotices()
+
+	// The old server may still answer, but other clients now get their locks from the new one.
+	isElsewhere := outcome == trust.Confirmed && p.serves() && p.trust.IsOtherProcess()
+	hasLeft = outcome == trust.Moved || outcome == trust.NeedsConnection || isElsewhere
+	if hasLeft {
+		p.drop()
+	}
+	return hasLeft
 }
 
 // drop gives up the connection, or the one being dialled: the master may have changed, a shared connection has ended,
@@ -87,9 +72,7 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.phase = phaseOpen
 	p.progressAt = now.Mono
 	p.catchesUp = true
-
-	// An endpoint's dial begins with a probe. If that has found the move, a second dial would only double a failover's handshakes.
-	p.isEndingConn = p.wasDroppedSinceDial() && !p.trust.IsConfirmedEndpoint()
+	p.isEndingConn = p.wasDroppedSinceDial()
 
 	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
 	if !p.slow {

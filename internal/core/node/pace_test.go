@@ -13,7 +13,7 @@ import (
 // If the process was paused during a request, the node may have read its clock at any time since. The deadline of
 // extends must not move by the length of the pause.
 func TestAPausedProcessDoesNotPostponeTheDeadlineOfExtends(t *testing.T) {
-	r := coldRig(t, trust.Plain)
+	r := coldRig(t, trust.Address)
 	r.p.mustDial = true
 	r.dial(nil)
 	b := r.sends(backend.Hello)
@@ -27,7 +27,7 @@ func TestAPausedProcessDoesNotPostponeTheDeadlineOfExtends(t *testing.T) {
 }
 
 func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	pass := func(batches int, trip time.Duration) time.Duration {
 		for range batches {
 			r.submit(plainRead())

@@ -127,14 +127,14 @@ type Pipeline struct {
 	mustDial    bool          // dial even if no call is queued or retryAt has not come; cleared when the dial begins
 	drops       int           // how often drop has been called
 	dropsAtDial int           // drops when the last dial began
-	dialBegan   clock.Instant // when the last dial began
+	dialBegan   clock.Instant // when the last dial began, and then the attempt that has opened the connection
 
 	// The confirmation of the master (confirm.go). nextBatch begins one at a time, and Pipeline.confirmed ends it.
-	confirming   bool
-	confirmAt    time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
-	lookupBegan  clock.Instant // when the last one began
-	probeWaitEnd time.Duration // monotonic: when a batch stops waiting for a probe; 0 if none waits (probe.go)
-	reads        reads         // of the probe record (shared.go)
+	confirming  bool
+	confirmAt   time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
+	lookupBegan clock.Instant // when the last one began
+	readWaitEnd time.Duration // monotonic: when a batch that waits for the record reads it again; 0 if none waits
+	reads       reads         // of the probe record (shared.go)
 
 	// Whether the node is down for callers (isDownForCallers). markDown sets backoff when there is no usable connection,
 	// and MarkStalled when a dial or a connection is late and goes on. So the node can be down for callers in any phase.
@@ -167,6 +167,7 @@ func NewPipeline(c Config) *Pipeline { return &Pipeline{Config: c, trust: c.newT
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
+	c.askedAt = now.Instant
 	p.recordCall(c, now)
 	needsTry := p.needsNewTry(c, now)
 	p.endRest(c)
@@ -193,7 +194,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
-	p.probeWaitEnd = 0 // limitProbeWait sets it again if a batch still waits
+	p.readWaitEnd = 0 // awaitRecord sets it again if a batch still waits
 	if p.idleDials.isOn && p.phase == phaseDown && p.trust.Wants(now).IsAwaited {
 		p.mustDial = true // another node cannot be sealed until this one has been checked
 	}
@@ -253,15 +254,15 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 }
 
 // wakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
-// down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if
+// down, to read the probe record, to retry a delete, to check the server or to write a seal. It returns false if
 // there is no such time.
 func (p *Pipeline) wakeAt(now clock.Moment) (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.isVoterClosing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
 	case p.phase == phaseDown:
 		return p.retryAt, true
-	case p.probeWaitEnd != 0:
-		return p.probeWaitEnd, true
+	case p.readWaitEnd != 0:
+		return p.readWaitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
 		w := p.trust.Wants(now)
 		at, wakes := p.nextUpkeepAt(&w, now)
@@ -296,6 +297,11 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	p.phase = phaseGreeting
 	if shared != nil {
 		p.siblings = shared.Siblings
+	}
+	if shared != nil && shared.Owner != nil {
+		p.progressAt = now.Mono
+		p.trust.Confirm(*shared.Owner, trust.Arrival{Now: now.Instant, ReplyTime: p.replyTime(), IsConnecting: true})
+		p.takeNotices()
 	}
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
 		// A node that has timed out stays down until one of its own batches is answered in time.

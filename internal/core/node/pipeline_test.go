@@ -42,7 +42,11 @@ type rig struct {
 func sealedConfig(mem *memnode.Node, kind trust.Kind) Config {
 	d := NewDeployment(seal.NewSettings([]string{"a"}, seal.Strict, "lock:", time.Minute))
 	mem.Put(d.SealKey, d.Spec(0).Text(0, mem.Replid()), 0)
-	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout}
+	c := Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout}
+	if kind != trust.Address {
+		c.Lag = trust.DeposedFor
+	}
+	return c
 }
 
 // coldRig returns a rig that was never connected.
@@ -57,7 +61,7 @@ func coldRig(t *testing.T, kind trust.Kind) *rig {
 func newRig(t *testing.T, kind trust.Kind, trip time.Duration) *rig {
 	t.Helper()
 	r := coldRig(t, kind)
-	if kind != trust.Plain {
+	if kind != trust.Address {
 		r.vouch()
 	}
 	r.p.mustDial = true
@@ -69,7 +73,13 @@ func newRig(t *testing.T, kind trust.Kind, trip time.Duration) *rig {
 func (r *rig) at() clock.Moment { return at(r.now) }
 
 func (r *rig) vouch() {
-	r.p.confirmMaster(trust.MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
+	r.p.Confirm(trust.Confirmation{Epoch: 1, Age: time.Hour, AsOf: r.at().Instant}, r.at())
+}
+
+func (r *rig) identify() *backend.Reply {
+	replies := make([]backend.Reply, 1)
+	require.NoError(r.t, r.mem.Exec(r.mem.NewSession(), []backend.Call{{Op: backend.Identify}}, replies))
+	return &replies[0]
 }
 
 func (r *rig) dial(shared *Greeting) {
@@ -97,9 +107,15 @@ func (r *rig) submit(calls ...*Call) {
 	}
 }
 
+// wants demands a step. The probe of an address that comes before it succeeds at once.
 func (r *rig) wants(want Want) Step {
 	r.t.Helper()
 	step := r.p.Next(r.at())
+	if isProbe := step.Want == WantConfirm && r.p.Kind == trust.Address; isProbe && want != WantConfirm {
+		r.p.Confirm(trust.Reached(r.identify(), r.at().Instant), r.at())
+		require.Empty(r.t, r.p.confirmed(nil, r.at()))
+		step = r.p.Next(r.at())
+	}
 	require.Equal(r.t, want, step.Want)
 	return step
 }
@@ -162,7 +178,7 @@ func callsOf(results []Result) (calls []*Call) {
 }
 
 func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	calls := []*Call{acquire("a"), acquire("b"), acquire("c"), acquire("newer")}
 	old := r.session
 	r.sendEach(calls[:3]...)
@@ -188,7 +204,7 @@ func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 }
 
 func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	c := acquire("a")
 	r.sendEach(c)
 	require.Empty(t, r.p.Replied(io.EOF, r.at()))
@@ -197,7 +213,7 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 	r.sends()
 	require.Equal(t, []*Call{c}, callsOf(r.p.Replied(io.EOF, r.at())))
 
-	r = newRig(t, trust.Plain, far)
+	r = newRig(t, trust.Address, far)
 	r.sendEach(acquire("a"), acquire("b"))
 	for range 2 {
 		require.Len(t, r.p.Replied(os.ErrDeadlineExceeded, r.at()), 1)
@@ -205,7 +221,7 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 }
 
 func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	r.sendEach(plainRead())
 	r.p.drop()
 	r.submit(plainRead())
@@ -220,7 +236,7 @@ func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
 }
 
 func TestTheQueueIsBounded(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	held := acquire("a")
 	r.sendEach(held)
 	r.submit(slices.Repeat([]*Call{plainRead()}, maxQueue)...)
@@ -231,7 +247,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 // extraWait gives a caller up to one more node timeout while the node connects or a call is resent. It gives none if no
 // call waits, or after the node has timed out.
 func TestPatience(t *testing.T) {
-	r := coldRig(t, trust.Plain)
+	r := coldRig(t, trust.Address)
 	left := func(after time.Duration) time.Duration {
 		r.now += after
 		return r.p.extraWait(r.at())

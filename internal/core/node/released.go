@@ -69,7 +69,8 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	p.expireAt(d, d.longUntil)
 
 	// Only the first answer plans a check. A release that was sent again has already reached the next server.
-	failsOverUnannounced := p.Kind == trust.Endpoint || p.Kind == trust.Bucket || p.isProbed(now)
+	mayFailOver := p.trust.Status(now).LongQuarantine > p.Deployment.Quarantine || p.trust.HasReplicas()
+	failsOverUnannounced := mayFailOver && p.Kind != trust.Sentinel
 	if isFirstAnswer && failsOverUnannounced { //mutant:IdleReleaser false
 		r.checkAt = now.Mono + trust.DeposedFor
 	}

@@ -109,7 +109,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 
 // readChecks passes on the replies to the closing check and the Seal call of b, and returns the verdict on b's answers.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) trust.Verdict {
-	answered := trust.Batch{Sent: b.sentAt, IsUnprobed: b.unprobed}
+	answered := trust.Batch{Sent: b.sentAt, Asked: b.askedAt}
 	if b.checkAt >= 0 {
 		answered.Check = &b.Replies[b.checkAt]
 	}

@@ -15,7 +15,7 @@ import (
 var errNoScript = errors.New("NOSCRIPT No matching script")
 
 func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	calls := []*Call{acquire("a"), acquire("b"), acquire("newer")}
 	r.sendEach(calls[:2]...)
 	r.submit(calls[2])
@@ -33,7 +33,7 @@ func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
 
 func TestACallIsNotResumedBehindItsTokensRelease(t *testing.T) {
 	for _, op := range []backend.Op{backend.Acquire, backend.Extend} {
-		r := newRig(t, trust.Plain, far)
+		r := newRig(t, trust.Address, far)
 		c := acquire("a")
 		c.Op = op
 		r.sendEach(c)
@@ -60,7 +60,7 @@ var undoings = map[string]func(name string) (do, undo *Call){
 func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 	for name, pair := range undoings {
 		t.Run(name+", in its batch", func(t *testing.T) {
-			r := newRig(t, trust.Plain, far)
+			r := newRig(t, trust.Address, far)
 			do, undo := pair("a")
 			r.submit(do, undo)
 			r.sends()
@@ -69,7 +69,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 		})
 
 		t.Run(name+", in a later batch", func(t *testing.T) {
-			r := newRig(t, trust.Plain, far)
+			r := newRig(t, trust.Address, far)
 			do, undo := pair("a")
 			r.sendEach(do, plainRead(), undo)
 			results := r.reply(0)
@@ -79,7 +79,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 		})
 
 		t.Run(name+", not sent yet", func(t *testing.T) {
-			r := newRig(t, trust.Plain, far)
+			r := newRig(t, trust.Address, far)
 			do, undo := pair("a")
 			_, other := pair("b")
 			r.sendEach(do, other)

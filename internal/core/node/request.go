@@ -38,6 +38,9 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 // that there may be a key, and LongUntil, until when a long one may last.
 func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 	b.out = append(b.out, c)
+	if c.needsClosingCheck() && c.askedAt.Mono >= b.askedAt.Mono {
+		b.askedAt = c.askedAt
+	}
 	if c.Written != nil {
 		b.written = append(b.written, c.Written)
 	}

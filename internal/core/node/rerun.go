@@ -46,8 +46,7 @@ func (p *Pipeline) mayResume(b *Batch, i int) bool {
 func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
 	c := b.out[i]
 	code := b.Replies[b.outAt+i].Code
-	wentAhead := b.unprobed && b.recordAt >= 0 // so its error may be that of an old master
-	failed := code == backend.None || (code == backend.Error && !wentAhead)
+	failed := code == backend.None || (code == backend.Error && !b.goesAhead) // that error may be an old master's
 	if failed || code == backend.Readded || !c.needsClosingCheck() {
 		return false
 	}

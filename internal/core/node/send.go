@@ -54,7 +54,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	case p.isConfirmDue(now):
 		return p.beginConfirmation(now)
 	case p.mustAwaitConfirmation(now) && !p.isVoterClosing: // during Close, releases are sent anyway, and no vote counts
-		return p.awaitConfirmation(now)
+		return p.awaitRecord(now)
 	}
 
 	b, cancelled := p.buildBatch(due, now)
@@ -65,19 +65,6 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 
 	step := p.send(b, now)
 	step.Cancelled = cancelled
-	return step
-}
-
-// awaitConfirmation returns the next step of a pipeline whose batch has to wait for a confirmation.
-func (p *Pipeline) awaitConfirmation(now clock.Moment) Step {
-	var step Step
-	if p.trust.Sharing().HasCompany {
-		step = p.awaitRecord(now)
-	}
-
-	if p.confirming {
-		p.limitProbeWait(now)
-	}
 	return step
 }
 
@@ -99,7 +86,7 @@ func (p *Pipeline) needsBatch(due upkeep) bool {
 	if due.seal || checksNow || p.isReportDue() {
 		return true
 	}
-	return p.hasCatchUpCalls() || p.hasSendable()
+	return p.hasCatchUpCalls() || p.firstSendable() != nil
 }
 
 // hasCatchUpCalls reports whether a connection check, kills or owed deletes are to be sent without waiting for a caller,

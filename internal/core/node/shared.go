@@ -18,24 +18,19 @@ import (
 
 // The pauses between reads. They begin at a reply, so they do not depend on the round-trip time.
 const (
-	refusedReadPause = 5 * time.Second // after the server has refused the call
-	loneReadPause    = ConfirmEvery    // while no other client takes turns
-	freshReadPause   = time.Second     // after a read that has left a recent confirmation
+	refusedReadPause = 5 * time.Second        // after the server has refused the call
+	loneReadPause    = ConfirmEvery           // while no other client takes turns
+	freshReadPause   = 500 * time.Millisecond // after a read that has left a recent confirmation
 
 	// After any other read the pause is as long as the record has been old, within these bounds.
 	firstReadPause = 25 * time.Millisecond
 	maxReadPause   = 500 * time.Millisecond
 )
 
-// oldConfirmation is the age from which a confirmation shows that the turns do not succeed.
-const oldConfirmation = trust.ConfirmationTTL / 2
-
-// A client probes by itself at an interval that grows with the server's connections, so that a fleet makes about 20 such probes
-// a second. Otherwise one client whose name is stale could keep all others with an old master.
+// A probe takes probeTrips round trips, for DNS, TCP, TLS (two with TLS 1.2), login and INFO, and on a busy server maxProbeWait more.
 const (
-	ownProbePerClient = 50 * time.Millisecond
-	minOwnProbeEvery  = 15 * time.Second
-	maxOwnProbeEvery  = trust.OwnProbeTTL - time.Minute // the probe also renews the spare, which many servers close after 5 idle minutes
+	probeTrips   = 6
+	maxProbeWait = time.Second
 )
 
 // reads is the progress of a connection's reads of the probe record. endConnection clears it. Times are monotonic.
@@ -59,13 +54,11 @@ func (p *Pipeline) isOwnProbeOwed() bool {
 	return p.reads.hasGivenUp || p.trust.Sharing().HasTurn
 }
 
-// hasOldOwnProbe reports whether the last connection that the pipeline has asked for is too old to go on with the others' probes.
+// hasOldOwnProbe reports whether the pipeline has to probe soon, if the others' probes are to go on counting.
 func (p *Pipeline) hasOldOwnProbe(now clock.Moment) bool {
-	every := clock.Of(int64(p.server.facts.Clients), ownProbePerClient)
-	every = min(max(every, minOwnProbeEvery), maxOwnProbeEvery)
-
-	age := min(now.LongestSince(p.lookupBegan), now.LongestSince(p.dialBegan))
-	return age >= p.Deployment.Jitter.Shorten(every) //mutant:NeverOwnProbe false
+	sharing := p.trust.Sharing()
+	every := sharing.OwnProbeWithin + p.confirmEvery() // the last confirmation by the record lasts that much longer
+	return now.LongestSince(sharing.OwnProbeFrom) >= p.Deployment.Jitter.Shorten(every)
 }
 
 // isReportDue reports whether the pipeline's turn has succeeded, and the record can be told so now.
@@ -86,7 +79,7 @@ func (p *Pipeline) isReadDue(now clock.Moment) bool {
 	case !sharing.HasCompany, !sharing.HasAnchor:
 		return true
 	}
-	return now.LongestSince(p.trust.Status(now).ConfirmedAt) >= ConfirmEvery
+	return p.confirmationAge(now) >= p.confirmEvery()
 }
 
 // addRead adds the read of the record to b.
@@ -99,11 +92,14 @@ func (p *Pipeline) addRead(b *Batch) {
 	b.Calls = append(b.Calls, call)
 }
 
-// awaitRecord returns the next step of a pipeline whose calls wait for a confirmation, which the record is likely to bring.
+// awaitRecord returns the next step of a pipeline whose calls wait for a confirmation, which the record may bring.
 func (p *Pipeline) awaitRecord(now clock.Moment) Step {
+	if !p.trust.Sharing().HasCompany {
+		return Step{}
+	}
 	if !p.isReadDue(now) {
 		if p.reads.nextAt > now.Mono {
-			p.probeWaitEnd = p.reads.nextAt
+			p.readWaitEnd = p.reads.nextAt
 			p.progressAt = p.reads.nextAt // the callers' node timeout is for the read, and not for the pause before it
 		}
 		return Step{}
@@ -117,7 +113,7 @@ func (p *Pipeline) awaitRecord(now clock.Moment) Step {
 		b = p.newBatch()
 		p.addRead(b)
 	}
-	b.unprobed = true //mutant:AheadOfRecord false
+	b.goesAhead = true
 
 	step := p.send(b, now)
 	step.Cancelled = cancelled
@@ -141,19 +137,13 @@ func (p *Pipeline) endRead(r *backend.Reply, now clock.Moment) {
 	last := p.reads
 	p.reads = reads{isResumed: r.NoScript, answeredAt: now.Mono, hasGivenUp: last.hasGivenUp}
 
-	hasCompany := p.trust.Sharing().HasCompany
-	if r.Code == backend.OK {
-		p.Patience.RecordFleet(hasCompany)
-	}
-
-	age := now.LongestSince(p.trust.Status(now).ConfirmedAt)
 	var pause time.Duration
 	switch {
 	case r.Code != backend.OK && !r.NoScript:
 		pause = refusedReadPause
-	case !hasCompany:
+	case !p.trust.Sharing().HasCompany:
 		pause = loneReadPause
-	case age < oldConfirmation:
+	case p.confirmationAge(now) < p.trust.Slack()/2: // an older one shows that the turns do not succeed
 		pause = freshReadPause
 	default:
 		pause = p.noteOldRecord(last, now)
@@ -180,10 +170,6 @@ func (p *Pipeline) noteOldRecord(last reads, now clock.Moment) (pause time.Durat
 
 // recordPatience returns for how long the record may stay old before the pipeline probes by itself.
 func (p *Pipeline) recordPatience() time.Duration {
-	if !p.Patience.IsCrowded() {
-		return 0 // its clients' handshakes cannot overload the server
-	}
-
 	// Another client's probe takes as many round trips as our own would, and they are as slow as our last.
 	return min(maxProbeWait+probeTrips*p.pace.lastTrip, p.spareTime())
 }
@@ -194,7 +180,7 @@ func (p *Pipeline) spareTime() time.Duration {
 	const trips = 1 + probeTrips + 1 // the read, the probe and the call
 	needed := trips * p.pace.rtt.least()
 
-	spare := trust.ProbeLimit
+	spare := trust.ConfirmationTTL
 	for _, c := range p.queue {
 		if c.Op == backend.Acquire || c.Op == backend.Extend {
 			spare = min(spare, min(c.TTL, p.Deployment.MaxTTL)/4-needed)
@@ -203,7 +189,11 @@ func (p *Pipeline) spareTime() time.Duration {
 	return spare
 }
 
-// SharesProbes reports whether other clients take turns with this one to probe the node's address.
-func (v *Voter) SharesProbes() bool {
-	return guarded(v, func(p *Pipeline, _ clock.Moment) bool { return p.trust.Sharing().HasCompany })
+// RecordLockers records how many Lockers use the node.
+func (v *Voter) RecordLockers(lockers int) {
+	patience := v.pipeline.Patience
+	patience.RecordLockers(lockers, clock.Quick(v.clock).Mono)
+	if v.buckets == nil {
+		v.change(func(p *Pipeline) { p.trust.RecordCrowd(patience.Crowd()) })
+	}
 }

@@ -57,7 +57,7 @@ func (p *Pipeline) queueWriteTest(now clock.Moment) {
 	}
 
 	test := WriteTest(p.Deployment.TryKey)
-	p.queue = append(p.queue, &Call{Op: test.Op, Own: &test, isWriteTest: true})
+	p.queue = append(p.queue, &Call{Op: test.Op, Own: &test, isWriteTest: true, askedAt: now.Instant})
 }
 
 // followAnswer reports what the answer a to c shows about the node's votes. verdict is that of its batch.

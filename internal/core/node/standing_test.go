@@ -20,7 +20,7 @@ func TestIsDenial_ExcludesFailoversAndMigrations(t *testing.T) {
 }
 
 func TestShowsVote_IgnoresRenewalsOfASlowPipeline(t *testing.T) {
-	p := coldRig(t, trust.Plain).p
+	p := coldRig(t, trust.Address).p
 	for _, p.slow = range []bool{false, true} {
 		require.Equal(t, !p.slow, p.showsVote(&Call{Op: backend.Extend}, &Answer{Code: backend.Mine}))
 	}
@@ -29,7 +29,7 @@ func TestShowsVote_IgnoresRenewalsOfASlowPipeline(t *testing.T) {
 // Close waits for the queue, so on a slow link further tests could keep it from returning.
 func TestPipeline_QueuesNoWriteTestWhileClosing(t *testing.T) {
 	for closing, want := range map[bool]int{false: 1, true: 0} {
-		p := coldRig(t, trust.Plain).p
+		p := coldRig(t, trust.Address).p
 		p.refusal.isOn = true
 		p.isVoterClosing = closing
 

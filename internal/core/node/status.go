@@ -98,6 +98,25 @@ func (v *Voter) WasSent(t *Token) bool {
 // IsUnconfirmed reports whether the master's last confirmation has expired.
 func (v *Voter) IsUnconfirmed() bool { return v.status().IsUnconfirmed }
 
+// Confirmed returns the master's last confirmation.
+func (v *Voter) Confirmed() trust.Confirmation { return v.status().Confirmed }
+
+// Withhold is [trust.State.Withhold] for the next span, on a Cluster in each bucket.
+func (v *Voter) Withhold(err error, span time.Duration) {
+	for _, part := range v.parts() {
+		part.change(func(p *Pipeline) { p.trust.Withhold(err, clock.Quick(v.clock).Mono+span) })
+	}
+}
+
+// WantsSpare reports whether a probe's connection should be kept, by which to reach the server after its address has moved. That must
+// not bring a server near its maxclients, unless it is an endpoint's.
+func (v *Voter) WantsSpare() bool {
+	return guarded(v, func(p *Pipeline, _ clock.Moment) bool {
+		f := &p.server.facts
+		return p.Lag > 0 || f.MaxClients == 0 || 4*f.Clients < f.MaxClients // MaxClients is 0 if unknown
+	})
+}
+
 // IsDown reports whether the node is down for callers, so that most calls fail at once (see [Pipeline.Submit]).
 func (v *Voter) IsDown() bool {
 	return guarded(v, func(p *Pipeline, _ clock.Moment) bool { return p.isDownForCallers() })

@@ -19,7 +19,7 @@ func undo() *Call {
 }
 
 func TestAnUndoInFlightIsOwedAheadOfItsRelease(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	r.sendEach(undo())
 	r.submit(sentRelease("a", 0))
 	r.p.MarkSilent(r.at())
@@ -32,7 +32,7 @@ func TestAnUndoInFlightIsOwedAheadOfItsRelease(t *testing.T) {
 }
 
 func TestASlowConnectionCarriesAnUndoAheadOfItsRelease(t *testing.T) {
-	r := newRig(t, trust.Plain, far)
+	r := newRig(t, trust.Address, far)
 	r.p.slow = true
 	r.p.MarkStalled(errLate, r.at())
 
@@ -41,7 +41,7 @@ func TestASlowConnectionCarriesAnUndoAheadOfItsRelease(t *testing.T) {
 }
 
 func TestAnOwedUndoExpires(t *testing.T) {
-	r := newRig(t, trust.Plain, near)
+	r := newRig(t, trust.Address, near)
 	r.p.oweUndo(undo(), r.at())
 
 	r.p.dropExpired(at(r.now + undoFor - 1))

@@ -13,7 +13,7 @@ import (
 // A node loses its data just when its seal is rewritten to clear the timestamp. The reply to that call must not hide
 // what the closing check of the same batch has found.
 func TestALossOfDataDuringARewriteOfTheSealIsNoticed(t *testing.T) {
-	r := coldRig(t, trust.Plain)
+	r := coldRig(t, trust.Address)
 	d := r.p.Deployment
 	d.EnableSealing()
 	r.mem.Put(d.SealKey, d.Spec(0).Text(time.Second, r.mem.Replid()), 0)

@@ -23,7 +23,8 @@ import (
 type Voter struct {
 	// These are set before the first call, and never change.
 	dialer   backend.Dialer
-	follower Follower // nil if nothing follows the node
+	follower Follower              // nil if nothing follows the node
+	outrank  func(trust.Outranked) // nil except for an address; must not block
 	clock    clock.Source
 	watcher  Watcher
 	buckets  *buckets // for a Cluster's vote; nil for any other node
@@ -79,9 +80,9 @@ type Watcher struct {
 	OnNeedsSeal func()              // the node needs a seal; may be nil
 }
 
-// Follower finds the current master of a node. It is the Dialer of every node that is not [trust.Plain].
+// Follower finds the current master of a node. It is the Dialer of every node but an address.
 type Follower interface {
-	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch, RecordProbe or Drop.
+	// Confirm looks up the current master, and reports it to the Voter through [Voter.Confirm] or [Voter.Drop].
 	Confirm(ctx context.Context, timeout time.Duration) error
 	// HasSteppedDown reports whether an old master has stepped down, or is in fact the current master.
 	HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool
@@ -98,8 +99,12 @@ func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter
 	return v
 }
 
-// SetFollower gives a [trust.Plain] node its Follower. It must be called before the first call is submitted.
-func (v *Voter) SetFollower(f Follower) { v.follower = f }
+// SetFollower gives an address its Follower, and the function that deals with a server from which it has moved. It must be called before
+// the first call is submitted.
+func (v *Voter) SetFollower(f Follower, outrank func(trust.Outranked)) {
+	v.follower = f
+	v.outrank = outrank
+}
 
 // Submit queues a call, whose answer goes to its Sink, possibly before Submit returns. If inline is set and the node is
 // near and idle, the calling goroutine runs the batch itself. That saves two goroutine switches when there is no other
@@ -344,7 +349,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		v.conn = nil
 		v.serves.Store(false)
 	case WantConfirm:
-		v.wg.Go(v.confirm)
+		v.wg.Go(v.lookUp)
 	case WantInquiry:
 		q := t.Question
 		v.wg.Go(func() { v.askPeers(q) })
@@ -508,6 +513,8 @@ func (v *Voter) reportEvents() (reported bool) {
 	for _, event := range events {
 		switch {
 		case closing: // a node that is being closed reports nothing
+		case event.outranked.ID != "":
+			v.outrank(event.outranked)
 		case event.asksOldMaster:
 			v.askOldMasters()
 		default:

@@ -55,7 +55,7 @@ func newVoterRig(t *testing.T, trip time.Duration, names ...string) *voterRig {
 	mem := memnode.New("a", nil)
 	mem.Delay(trip)
 	s := &voterRig{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}
-	c := sealedConfig(mem, trust.Plain)
+	c := sealedConfig(mem, trust.Address)
 	if names != nil {
 		c.Deployment = NewDeployment(seal.NewSettings(names, seal.Strict, "lock:", time.Minute))
 	}
@@ -113,13 +113,21 @@ func TestACallerWaitsWhileItsAnswerIsDelivered(t *testing.T) {
 	})
 }
 
+// rigClock shows the time of a rig.
+type rigClock struct {
+	clock.Source
+	rig *rig
+}
+
+func (c rigClock) Now() time.Time { return time.Unix(0, int64(c.rig.now)) }
+
 func TestVoter_DoesNotYieldForASingleCall(t *testing.T) {
 	for calls, gathers := range map[int]bool{1: false, 2: true} {
-		r := newRig(t, trust.Plain, near)
+		r := newRig(t, trust.Address, near)
 		for range calls {
 			r.submit(plainRead())
 		}
-		v := &Voter{pipeline: r.p, clock: clock.System()}
+		v := &Voter{pipeline: r.p, clock: rigClock{Source: clock.System(), rig: r}}
 		require.Equal(t, gathers, v.nextTask(false, false).yields)
 	}
 }

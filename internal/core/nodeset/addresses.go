@@ -8,11 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
@@ -25,22 +24,25 @@ import (
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
 func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
-	return s.findMultiServerNodesAmong(ctx, func(*sentinel.Address) bool { return true })
+	return s.sampleAddresses(ctx, func(int) (isDue, isThorough bool) { return true, true })
 }
 
-// findMultiServerNodesAmong is FindMultiServerNodes for the addresses that isDue selects.
-func (s *Set) findMultiServerNodesAmong(ctx context.Context, isDue func(*sentinel.Address) bool) (nodes []int, errs []error) {
+// sampleAddresses is FindMultiServerNodes for the addresses that plan selects.
+func (s *Set) sampleAddresses(ctx context.Context, plan func(i int) (isDue, isThorough bool)) (nodes []int, errs []error) {
 	many := make([]bool, len(s.Voters))
 	errs = make([]error, len(s.Voters))
 	var wg sync.WaitGroup
-	for i, v := range s.Voters {
-		switch {
-		case v.Config().Kind != trust.Plain: // the other kinds look up their current master
-		case !isDue(s.addresses[i]):
-		case v.Serves():
-			wg.Go(func() { many[i], errs[i] = s.probeAddress(ctx, i) })
+	for i, a := range s.addresses {
+		if a == nil {
+			continue
+		}
+
+		switch isDue, isThorough := plan(i); {
+		case !isDue:
+		case s.Voters[i].Serves():
+			wg.Go(func() { many[i], errs[i] = a.Sample(ctx, isThorough) })
 		default:
-			errs[i] = diag.ErrSilent // there is no connection to compare a new one with
+			errs[i] = diag.ErrSilent // the voter's own dials show where the address leads
 		}
 	}
 	wg.Wait()
@@ -49,68 +51,49 @@ func (s *Set) findMultiServerNodesAmong(ctx context.Context, isDue func(*sentine
 		if many[i] {
 			nodes = append(nodes, i)
 		}
+		if errs[i] != nil {
+			errs[i] = diag.Explain(errs[i])
+		} else if s.addresses[i] != nil && s.Voters[i].RunID() == "" {
+			errs[i] = errNoRunID
+		}
 	}
 	return nodes, errs
 }
 
 var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
-// probeAddress reports whether a new connection to node i reaches another server, while the first still answers on the
-// node's own connection.
-func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error) {
-	ownID := s.Voters[i].RunID()
-	failure := s.addresses[i].Probe(ctx, func(otherID string) {
-		switch {
-		case otherID == "":
-			err = errNoRunID
-		case ownID != "" && otherID != ownID:
-			// The server may only have restarted or been replaced.
-			answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return backend.Call{Op: backend.Identify} })
-			several = runID(answers[i].Reply) == ownID
-			err = answers[i].Err
-		}
-	})
-	if failure != nil {
-		return false, diag.Explain(failure)
-	}
-	return several, err
-}
-
-// runID returns the server's run ID from a reply to Identify, or "" if it is unknown.
-func runID(r *backend.Reply) string {
-	if r == nil || r.Facts == nil {
-		return ""
-	}
-	return r.Facts.RunID
-}
-
-// compareAddresses probes the plain nodes, and warns about those whose address leads to several servers.
+// compareAddresses probes the addresses, and warns about those that lead to several servers. Package trust takes their votes.
 func (w *Lists) compareAddresses() {
+	// A server in quarantine may be a new one behind a load balancer, which is best found before the first lock.
+	many, _ := w.sampleAddresses(w.following, func(i int) (isDue, isThorough bool) {
+		return w.addresses[i].IsSampleDue(ListsEvery), w.Voters[i].Quarantined()
+	})
+
 	var names []string
-	isDue := func(a *sentinel.Address) bool { return a.DrawProbe(ListsEvery) }
-	many, _ := w.findMultiServerNodesAmong(w.following, isDue) // locking does not need the extra connection, so ignore its errors
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
-	if len(names) == 0 {
-		return
-	}
-
-	if allowWarning(&w.lastAddressWarning, clock.Quick(w.Clock).Mono) {
+	if len(names) > 0 && allowWarning(&w.lastAddressWarning, clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
-			"node", strings.Join(names, ", "), "do", OneServerAdvice)
+			"node", strings.Join(names, ", "), "do", trust.OneServerAdvice)
 		w.OnMismatch(names, nil)
 	}
 }
-
-// OneServerAdvice is the fix for an address that leads to several servers.
-const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share; " +
-	"if the address has moved, stop the old server"
 
 // prober probes the configured addresses of one Cluster or Sentinel group.
 type prober interface {
 	PlanProbe(interval time.Duration) (delay time.Duration, isDue bool)
 	Probe(ctx context.Context) (strangers []string)
+	IsAbandoned() bool
+}
+
+// proberOf returns the prober of a node, or nil for an address.
+func proberOf(v *node.Voter) prober {
+	if vote, ok := v.Dialer().(*cluster.PlacedVote); ok {
+		return vote.Owners
+	}
+	p, _ := v.Dialer().(prober)
+	return p
 }
 
 func (s *Set) probers() (all []prober) {
@@ -133,23 +116,15 @@ func (s *Set) FindStrangers(ctx context.Context) [][]string {
 func (s *Set) findStrangersBy(ctx context.Context, probers []prober) [][]string {
 	strangers := make([][]string, len(s.Voters))
 	var wg sync.WaitGroup
-	for _, owners := range s.Owners {
-		if !slices.Contains(probers, prober(owners)) {
-			continue
-		}
+	for _, p := range probers {
 		wg.Go(func() {
-			found := owners.Probe(ctx)
+			found := p.Probe(ctx)
 			for i, v := range s.Voters {
-				if vote, ok := v.Dialer().(*cluster.PlacedVote); ok && vote.Owners == owners {
+				if proberOf(v) == p {
 					strangers[i] = found
 				}
 			}
 		})
-	}
-	for _, group := range s.Groups {
-		if slices.Contains(probers, prober(group)) {
-			wg.Go(func() { strangers[group.Voter().Config().Index] = group.Probe(ctx) })
-		}
 	}
 
 	wg.Wait()
@@ -175,13 +150,19 @@ func (w *Lists) compareDeployments() {
 	w.warnOfStrangers(atOnce...)
 }
 
-// warnOfStrangers runs the probers, and warns about the configured addresses that lead to another deployment.
+// warnOfStrangers runs the probers, and warns about the configured addresses that lead to another deployment. A node loses its vote
+// once none has led to its own for a while.
 func (w *Lists) warnOfStrangers(probers ...prober) {
 	var names, addrs []string
 	for i, strangers := range w.findStrangersBy(w.following, probers) {
-		if len(strangers) > 0 {
-			names = append(names, w.Names[i])
-			addrs = append(addrs, strangers...)
+		if len(strangers) == 0 {
+			continue
+		}
+
+		names = append(names, w.Names[i])
+		addrs = append(addrs, strangers...)
+		if v := w.Voters[i]; proberOf(v).IsAbandoned() { //mutant:AbandonedVotes false && v != nil
+			v.Withhold(errAbandoned, conflictFor)
 		}
 	}
 	if len(names) == 0 {
@@ -203,6 +184,8 @@ func (w *Lists) allowStrangerWarning(now time.Duration) bool {
 	return allowWarning(&w.lastStrangerWarning, now)
 }
 
+var errAbandoned = diag.Doubt("its configured addresses lead to another deployment, on which new clients lock", OneDeploymentAdvice)
+
 // OneDeploymentAdvice is the fix for a configured address that leads to another deployment.
 const OneDeploymentAdvice = "let all configured addresses lead to one deployment, and restart the clients that use the other; " +
 	"if the address has moved on purpose, stop the old deployment, and its clients follow"
@@ -210,8 +193,9 @@ const OneDeploymentAdvice = "let all configured addresses lead to one deployment
 // closeSparesIfIdle closes the connections that the probes have left open, unless the client holds leases.
 // It runs when the worker of listwatch.go stops because the Locker is idle.
 func (s *Set) closeSparesIfIdle() {
-	for _, a := range s.addresses {
-		if a != nil && !s.Holds() {
+	for i, a := range s.addresses {
+		// An endpoint is expected to move while its clients rest.
+		if a != nil && !s.Holds() && s.Voters[i].Config().Lag == 0 {
 			a.CloseSpares()
 		}
 	}

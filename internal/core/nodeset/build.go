@@ -41,10 +41,12 @@ func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node
 	switch d := d.(type) {
 	case *cluster.Vote:
 		return s.ownersOf(d.Cluster).Join(d, c, w)
-	case *sentinel.Group: // also a managed endpoint
+	case *sentinel.Group:
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
 		s.Groups = append(s.Groups, watch)
 		v = watch.Voter()
+	case sentinel.Endpoint: // c has its name and its lag
+		return s.newVoter(d.Dialer, c, w)
 	default:
 		v = node.NewVoter(c, d, s.Clock, w)
 		s.addresses[c.Index] = sentinel.FollowAddress(s.following, v, s.Clock)

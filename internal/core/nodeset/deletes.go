@@ -118,7 +118,7 @@ func (s *Set) OpenUndos() []string {
 	return slices.Sorted(maps.Keys(lacking))
 }
 
-// groupAtRisk is a Sentinel group or a managed endpoint whose next master may lack recent releases.
+// groupAtRisk is a Sentinel group whose next master may lack recent releases.
 type groupAtRisk struct {
 	watch      *sentinel.Watch
 	noFailover atomic.Bool // its sentinels have ruled a failover out

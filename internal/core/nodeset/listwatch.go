@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file publishes a Locker's list on its nodes, and warns about clients that use a different list (see lists.go).
+// This file publishes a Locker's list on its nodes, and looks for clients that use a different list (see lists.go).
 // This happens in the background, and only while leases are acquired or renewed: a client that is idle or only reads
 // cannot hold a lock at the same time as another.
 //
@@ -34,6 +34,8 @@ const (
 	// ListsKept is how long the nodes keep a list that is no longer in use. It is long enough for other clients to see
 	// the list of a client that locks once a minute.
 	ListsKept = 3 * time.Minute
+	// conflictFor is for how long another list counts as being in use. It spans one comparison that is missed.
+	conflictFor = 2 * ListsEvery
 	// listsWarnEvery is the minimum interval between two warnings of the same kind.
 	listsWarnEvery = time.Minute
 )
@@ -57,6 +59,7 @@ type Lists struct {
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
 	compared           bool          // the first comparison has ended
+	hasConflict        bool          // the last one has found another list
 	lastListWarning    time.Duration // monotonic time
 	lastAddressWarning time.Duration // monotonic time
 
@@ -122,6 +125,10 @@ func (w *Lists) startWorker() {
 
 // work compares periodically, until the Locker was not used for a whole interval.
 func (w *Lists) work() {
+	ctx, stop := context.WithCancel(w.following)
+	defer stop()
+	w.Worker.Go(func() { w.countLockers(ctx) })
+
 	for !w.IsClosed() {
 		switch hasVoted, isUsed := w.beginInterval(); {
 		case hasVoted:
@@ -172,6 +179,9 @@ func (w *Lists) probeAndPause() {
 
 	w.compareAddresses()
 	w.compareDeployments()
+	if w.hasConflict { // which may be why it gets none, and which the other client has to go on seeing
+		w.compareLists()
+	}
 	w.pauseUntilVote(ListsEvery - listsSoon)
 }
 
@@ -243,7 +253,8 @@ func (w *Lists) Finish() {
 	wait(first.addresses, now.Add(addressWait))
 }
 
-// compareLists publishes our list, and warns if another client uses a different one.
+// compareLists publishes our list, and takes the votes of the servers that another client's list lacks. Any quorum of the
+// rest shares a server with each quorum of that list.
 func (w *Lists) compareLists() {
 	if !w.CanListsDiffer() {
 		return
@@ -268,6 +279,7 @@ func (w *Lists) compareLists() {
 		}
 	})
 
+	w.hasConflict = false
 	for i := range replies {
 		at := replies[i].Time / 1000
 		all := parseListUses(&replies[i])
@@ -275,21 +287,30 @@ func (w *Lists) compareLists() {
 		// Without these times, a list from before a restart or a change would pass for one that is in use.
 		since := own.inUseSince(all, at)
 		//mutant:ListsUndated clear(since)
-		other, lacks := own.findConflict(all, since, at, 2*ListsEvery)
+		other, lacks := own.findConflict(all, since, at, conflictFor)
 		if len(lacks) == 0 {
 			continue
+		}
+
+		// The conflict is forgotten a while after the other list's last use, unless a comparison finds it again.
+		w.hasConflict = true
+		for _, k := range lacks {
+			//mutant:OtherListCounts continue
+			w.Voters[own.voters[k]].Withhold(errNotInOtherList, conflictFor)
 		}
 
 		if allowWarning(&w.lastListWarning, clock.Quick(w.Clock).Mono) {
 			nodes := own.names(lacks)
 			instead := own.extraNames(&other.nodeList)
-			w.Warn("lists", "redlock: another client votes on other servers, so both may hold the same lock",
+			w.Warn("lists", "redlock: another client votes on other servers, so only the servers that both have count",
 				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", OneListAdvice)
 			w.OnMismatch(nodes, instead)
 		}
 		return
 	}
 }
+
+var errNotInOtherList = diag.Doubt("another client votes on other servers, and its list lacks this one", OneListAdvice)
 
 // OneListAdvice is the fix for lists that differ.
 const OneListAdvice = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
@@ -369,8 +390,8 @@ func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 		return n, len(n.IDs) > 0
 	}
 
-	// Where failovers are expected (a Sentinel group or an endpoint, which have a Lag), the former replication ID links
-	// a promoted replica to the lists that name its old master.
+	// Where failovers are expected, the former replication ID links a promoted replica to the lists that name its old master.
+	// Elsewhere it would also link a copy to its original, which may run on in another client's list.
 	n.IDs = []string{shortID(r.Replid)}
 	if r.Former != "" && s.Voters[i].Config().Lag > 0 {
 		n.IDs = append(n.IDs, shortID(r.Former))

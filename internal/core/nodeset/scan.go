@@ -428,3 +428,11 @@ func (sc *scan) deliver(hits []hit, types []backend.Reply, examined int) {
 	sc.keys += examined
 	sc.progress(Progress{Keys: sc.keys})
 }
+
+// runID returns the server's run ID from a reply to Identify, or "" if it is unknown.
+func runID(r *backend.Reply) string {
+	if r == nil || r.Facts == nil {
+		return ""
+	}
+	return r.Facts.RunID
+}

@@ -17,7 +17,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
-	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file declares and closes a Set, and has the request on which the other files rest: send a call to several nodes,
@@ -59,8 +58,8 @@ type Set struct {
 	Deployment *node.Deployment
 
 	Owners       []*cluster.Owners   // one per Cluster
-	Groups       []*sentinel.Watch   // one per Sentinel group or managed endpoint
-	addresses    []*sentinel.Address // indexed like Voters; nil unless the node is plain
+	Groups       []*sentinel.Watch   // one per Sentinel group
+	addresses    []*sentinel.Address // indexed like Voters; nil for other kinds of node
 	allStarted   atomic.Bool         // StartAll has run
 	calls        sync.Pool           // of *node.CallSet
 	Closed       chan struct{}
@@ -351,9 +350,6 @@ func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.P
 // VoterFor returns the voter of node i that handles the named lock. For a Cluster's vote that is the voter of the
 // lock's bucket.
 func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
-	if s.Voters[i].Config().Kind != trust.Bucket {
-		return s.Voters[i]
-	}
 	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))
 }
 

@@ -73,6 +73,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Master = role == "master"
 		r.Roleless = role == ""
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
+		r.Replicas = promotable(v.text)
 	}
 
 	if !k.Evictions {

@@ -25,3 +25,16 @@ func tcpSocketOf(c net.Conn) *net.TCPConn {
 	}
 	return nil
 }
+
+// isUnencrypted reports whether c is known to have no TLS. A user's type may hide that.
+func isUnencrypted(c net.Conn) bool {
+	switch c := c.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return true
+	case *paced:
+		return isUnencrypted(c.Conn)
+	case *userConn:
+		return isUnencrypted(c.Conn)
+	}
+	return false
+}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -144,6 +143,7 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 
 	if r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
+		r.Facts.IsUnencrypted = isUnencrypted(c.net)
 		r.Facts.MaxClients = int(clients.number("maxclients"))
 	}
 	return nil
@@ -205,7 +205,6 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
 	stats := infoText(replies[atStats].text)
-	f.HadReplicas = replication.text("repl_backlog_active") == "1" || stats.number("sync_full") > 0
 	f.LostReplica = hasLostReplica(replication, stats)
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
 	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
@@ -302,10 +301,10 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	server := infoText(replies[0].text)
 	replication := infoText(replies[1].text)
 	r.Code = backend.OK
-	r.Facts = &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
+	r.Facts = &backend.Facts{ForkOffset: replication.number("second_repl_offset")}
 	r.Facts.GoodReplicas = goodReplicas(replication)
-	for _, replica := range replicas(replication) {
-		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
+	for link := range links(replication) {
+		r.Values = append(r.Values, link.addr)
 	}
 	readServer(server, r.Facts)
 	readRole(replication, r)
@@ -320,13 +319,17 @@ func goodReplicas(replication infoText) int {
 	return int(replication.number("min_slaves_good_slaves"))
 }
 
-// readRole sets the role and the replication IDs in r from INFO replication.
+// readRole sets the role, the replicas and the replication IDs in r from INFO replication.
 func readRole(replication infoText, r *backend.Reply) {
 	role := replication.text("role")
 	r.Master = role == "master"
 	r.Roleless = role == ""
 	r.Replid = replication.text("master_replid")
 	r.Former = formerID(replication)
+	r.Replicas = promotable(replication)
+	if r.Facts != nil {
+		r.Facts.Replid = r.Replid
+	}
 }
 
 // formerID returns the server's previous replication ID, or "" if it has none, which INFO shows as zeros.
@@ -370,53 +373,6 @@ func clientAddr(info string) string {
 	}
 	return ""
 }
-
-// longestSilence returns the largest value in silences, or 0 if there is none.
-func longestSilence(replication infoText) (longest time.Duration) {
-	for _, d := range silences(replication) {
-		longest = max(longest, d)
-	}
-	return longest
-}
-
-// silences returns, by address, how long each replica that was once in sync has been silent. INFO replication shows
-// this as slave0:ip=…,port=…,state=online,offset=…,lag=seconds. A replica with offset 0 is skipped: it has acknowledged
-// nothing, is still loading its data, and will not be promoted. The exception is the first replica of a master that has
-// had nothing to replicate, which is recognized by a backlog that starts at offset 1.
-func silences(replication infoText) map[string]time.Duration {
-	all := make(map[string]time.Duration)
-	first := replication.text("repl_backlog_first_byte_offset") == "1"
-	for _, fields := range replicas(replication) {
-		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
-		wasInSync := first || fields["offset"] != "0"
-		if err == nil && fields["state"] == "online" && wasInSync {
-			addr := net.JoinHostPort(fields["ip"], fields["port"])
-			all[addr] = max(all[addr], clock.Of(int64(lag), time.Second))
-		}
-	}
-	return all
-}
-
-// replicas returns the fields of each replica that INFO replication lists.
-func replicas(replication infoText) (all []map[string]string) {
-	for i := range maxReplicas {
-		text := replication.text("slave" + strconv.Itoa(i))
-		if text == "" {
-			break
-		}
-
-		fields := make(map[string]string)
-		for word := range strings.SplitSeq(text, ",") {
-			name, value, _ := strings.Cut(word, "=")
-			fields[name] = value
-		}
-		all = append(all, fields)
-	}
-	return all
-}
-
-// maxReplicas limits how many replicas are read from INFO.
-const maxReplicas = 100
 
 // timeOf returns the answer to TIME in µs, or 0 if it is malformed.
 func timeOf(v *value) int64 {

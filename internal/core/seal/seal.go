@@ -113,8 +113,12 @@ func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 }
 
 // Quarantine returns the time for which a node must not vote after it may have lost leases of up to maxTTL. By then
-// every lost key would have expired. The 1 % is the default drift between the servers' clocks and the holder's, and
-// the 2 s are a margin. A holder that expects more drift takes that off its own validity.
+// every lost key would have expired. The 1 % is the default drift between the servers' clocks and the holder's. A
+// holder that expects more drift takes that off its own validity.
 func Quarantine(maxTTL time.Duration) time.Duration {
-	return maxTTL + maxTTL/100 + 2*time.Second
+	return maxTTL + maxTTL/100 + Margin
 }
+
+// Margin is by how much a quarantine outlasts the longest lease. For so long after an address has moved, its old server may still
+// be asked for a lease.
+const Margin = 2 * time.Second

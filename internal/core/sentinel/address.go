@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -8,107 +9,199 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
-// This file probes the address of a plain node, and passes the result to the voter with the time at which the probe began.
+// This file probes an address, and passes the result to the voter.
 
-// Address is the [node.Follower] of a plain node. DNS or a proxy may move such an address while the voter stays
-// connected to the old server, and two clients would then lock on different servers. So an Address opens new
-// connections, and tells the voter which server they reach. The voter dials by itself, so a probe that fails costs no
-// vote.
+// Endpoint is an address whose service may hide its replicas, so that any new server may be a promoted one.
+type Endpoint struct{ backend.Dialer }
+
+// Node returns the endpoint's URL, in the form that ParseNodes accepts.
+func (e Endpoint) Node() string { return "redis+endpoint://" + e.Dialer.Node() }
+
+// Lag returns how long a replaced master may continue to grant locks.
+func (Endpoint) Lag() time.Duration { return trust.DeposedFor }
+
+// Address is the [node.Follower] of an address. DNS or a proxy may move it while the voter stays connected to the old server,
+// and two clients would then lock on different servers. So an Address opens new connections, and tells the voter which
+// server they reach.
 type Address struct {
-	endpoint *endpoint
-	clock    clock.Source
-	wg       sync.WaitGroup
+	voter *node.Voter
+	clock clock.Source
+	pace  hedge.Pace
+	wg    sync.WaitGroup
+
+	spares spares
+	peers  keptPeers
 }
 
-// FollowAddress makes a new Address the Follower of v.
+// FollowAddress makes a new Address the Follower of v. Its inquiries end with ctx.
 func FollowAddress(ctx context.Context, v *node.Voter, source clock.Source) *Address {
-	a := &Address{clock: source}
-	a.endpoint = newEndpoint(ctx, v.Dialer(), v, &a.wg)
-	v.SetFollower(a)
+	c := v.Config()
+	a := &Address{voter: v, clock: source, pace: hedge.Pace{Patience: c.Patience}}
+	a.spares = spares{keepFor: c.Deployment.Quarantine + trust.DeposedFor, wg: &a.wg, of: make(map[string]*spare)}
+	a.peers = keptPeers{ctx: ctx, wg: &a.wg}
+	v.SetFollower(a, a.outrank)
 	return a
 }
 
-// Probe opens a new connection, and makes the voter leave its server if that reaches another master. It first passes
-// the run_id that it has found to inspect, which may still use the voter's connection. That serves the check for an
-// address that leads to several servers at once, as a load balancer does.
-func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
-	e := a.endpoint
-	asked := clock.Quick(a.clock)
-	s, err := e.probe(ctx, e.voter.Config().Timeout)
+// probe is a new connection, and the master that it has reached.
+type probe struct {
+	trust.Confirmation
+	conn backend.Conn
+}
+
+// maxProbes is how many connections are opened in a row to see past a proxy that takes turns between servers.
+const maxProbes = 4
+
+var errBystander = errors.New("the address leads to another master, which refuses writes for lack of replicas (NOREPLICAS); make that server a replica, or give it one")
+
+// Confirm probes the address, and tries further connections beside one that is late.
+func (a *Address) Confirm(ctx context.Context, timeout time.Duration) error {
+	p, err := hedge.Do(ctx, hedge.Attempts[probe]{Try: a.findMaster, Discard: func(p probe) { p.conn.Close() }, Timeout: timeout, Pace: &a.pace, Group: &a.wg})
+	if err == nil {
+		a.accept(ctx, p)
+	}
+	return err
+}
+
+// Sample probes the address outside the voter's schedule, and reports whether it keeps leading to different masters, as a load
+// balancer does. Unless isThorough is set, it stops at a probe that shows no move.
+func (a *Address) Sample(ctx context.Context, isThorough bool) (areSeveral bool, err error) {
+	moves := 0
+	for range maxProbes {
+		was := a.voter.Confirmed()
+		p, err := a.findMaster(ctx)
+		if err != nil {
+			return false, err
+		}
+		a.accept(ctx, p)
+
+		if p.Replaces(was) {
+			moves++
+		} else if !isThorough {
+			break
+		}
+	}
+	return moves > 1, nil
+}
+
+// IsSampleDue decides whether the address gets a Sample in the interval that begins now. In a crowd, one client's is enough.
+func (a *Address) IsSampleDue(interval time.Duration) bool {
+	return float64(hedge.NewJitter()) < locate.ProbesPerInterval(interval, a.pace.Patience.Crowd())
+}
+
+// findMaster returns a new connection to the master that the address leads to. The caller must close it, or pass it to accept.
+func (a *Address) findMaster(ctx context.Context) (probe, error) {
+	for tries := 1; ; tries++ {
+		p, err := a.connect(ctx)
+		if err != nil || !p.IsBystander(a.voter.Confirmed()) {
+			return p, err
+		}
+
+		// A voter that has no other server is better off there, since that server's refusals name the cause.
+		mayStay := !a.voter.IsUnconfirmed() //mutant:BystanderFollowed false
+		if tries == maxProbes && !mayStay {
+			return p, nil
+		}
+		p.conn.Close()
+		if tries == maxProbes {
+			return probe{}, errBystander
+		}
+	}
+}
+
+// connect opens a connection, and fails unless a master answers. A server whose INFO shows no role passes here, and is reported
+// when the voter checks its own connection.
+func (a *Address) connect(ctx context.Context) (probe, error) {
+	timeout := a.voter.Config().Timeout
+	began := clock.Quick(a.clock)
+	conn, err := a.voter.Dialer().Dial(ctx, timeout)
 	if err != nil {
-		return err
-	}
-	inspect(s.reply.Facts.RunID)
-
-	// Keep the connection to a master, since nothing else reaches that server once the address has moved. A server that
-	// refuses writes is no error here: package trust decides whether it has replaced ours.
-	if isReplica(s.reply) {
-		s.RefusesWrites = true
-		s.conn.Close()
-	} else if err := e.accept(ctx, s); err != nil && !errors.Is(err, errUnwritableMaster) {
-		return err
+		return probe{}, err
 	}
 
-	// The kept connection is wanted only if the server takes part in replication, and is far from its maxclients.
-	if !e.voter.WantsSpare() {
-		e.forget(s.ID)
+	r, err := identify(ctx, conn, timeout)
+	switch {
+	case err != nil:
+	case !r.HasFacts():
+		err = diag.Explain(cmp.Or(r.Err, diag.ErrSilent))
+	case !r.Master && !r.Roleless:
+		err = trust.ErrReplica
+	default:
+		return probe{trust.Reached(r, began.Instant), conn}, nil
 	}
-
-	e.voter.RecordProbe(s.Destination, asked)
-	return nil
+	conn.Close()
+	return probe{}, err
 }
 
-// DrawProbe decides whether the address gets a Probe in the interval that begins now. If the voter shares its probes, those
-// notice a move, and this one serves only a warning.
-func (a *Address) DrawProbe(interval time.Duration) (isDue bool) {
-	v := a.endpoint.voter
-	if !v.SharesProbes() {
-		return true
+// accept confirms the master of p to the voter, and keeps its connection unless the voter takes that.
+func (a *Address) accept(ctx context.Context, p probe) {
+	// Other clients may not know that this server was replaced, and its seal looks valid to them (hazard H11).
+	if a.voter.Confirmed().Succeeds(p.Confirmation) { //mutant:LedBack false
+		_ = a.makeSealStale(ctx, p.conn, p.ID) // this client has its own quarantine
 	}
-	return float64(hedge.NewJitter()) < locate.ProbesPerInterval(interval, v.Config().Patience.Crowd())
+
+	isTaken := a.voter.ConfirmBy(p.Confirmation, p.conn)
+	switch {
+	case isTaken:
+		a.spares.keep(p.ID, nil)
+	case a.voter.WantsSpare(): //mutant:NoSpare false
+		a.spares.keep(p.ID, p.conn)
+	default:
+		p.conn.Close()
+	}
 }
 
-// Confirm is the Probe that the voter runs regularly if its server takes part in replication. It ignores the timeout,
-// because the voter limits how long calls wait. It opens no further connection beside a late one, since TLS handshakes
-// may be what makes the server slow.
-func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
-	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), trust.ProbeLimit)
-	defer cancel()
-	return a.Probe(ctx, func(string) {})
-}
-
-// HasSteppedDown asks a master from which the address has moved away, over the kept connection, and reports whether it has
+// HasSteppedDown asks a master from which the address has moved away, over the spare connection, and reports whether it has
 // stepped down.
 func (a *Address) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool {
-	conn, ok := a.endpoint.lend(old.ID)
+	conn, err := a.spares.lend(ctx, old.ID, timeout)
+	if err != nil {
+		return false
+	}
 	defer conn.Close()
-	if !ok {
-		return false
-	}
-
-	var r [1]backend.Reply
-	if err := hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
-		return false
-	}
 
 	// With "" for the current master's address, a server that is still a master never counts as retired.
-	return isNoRival(&r[0], old, "")
+	r, err := identify(ctx, conn, timeout)
+	return err == nil && isNoRival(r, old, "")
 }
 
-// Peers queries no server. A plain address has no term, so other servers cannot prove that its quarantine
-// may end early. The voter only rereads the seal, in case another client has shortened the quarantine.
-func (*Address) Peers(context.Context, trust.Question, time.Duration) trust.Peers {
-	return trust.Peers{}
+// replicaDialer is implemented by the Dialer of an address if it can connect to the replicas that the server lists.
+type replicaDialer interface {
+	// ReplicaAt returns nil for an address that must not be dialled.
+	ReplicaAt(addr string) backend.Dialer
 }
 
-// Close closes the kept connections, and waits for the goroutines of the Address. The voter must have been closed.
+// Peers queries the master and the replicas that it lists. Those may be unreachable, so it also tries the spare connection to the
+// old master.
+func (a *Address) Peers(ctx context.Context, q trust.Question, timeout time.Duration) trust.Peers {
+	dialMaster := func(ctx context.Context, _ string, timeout time.Duration) (backend.Conn, error) {
+		return a.voter.Dialer().Dial(ctx, timeout)
+	}
+	return a.peers.ask(ctx, q, timeout, peer{a.voter.Confirmed().ID, dialMaster}, a.dialReplica, peer{q.Former, a.spares.lend})
+}
+
+func (a *Address) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	if d, ok := a.voter.Dialer().(replicaDialer); ok {
+		if replica := d.ReplicaAt(addr); replica != nil {
+			return replica.Dial(ctx, timeout)
+		}
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// CloseSpares closes the spare connections, which a Locker without leases does not need.
+func (a *Address) CloseSpares() { a.spares.close(false) }
+
+// Close closes all connections, and waits for the goroutines of the Address. The voter must have been closed.
 func (a *Address) Close() {
-	a.endpoint.close()
+	a.peers.close()
+	a.spares.close(true)
 	a.wg.Wait()
 }

@@ -99,7 +99,7 @@ func (w *Watch) SubscriptionCount() (n int) {
 // announcements. err is the error of a sentinel that failed for another reason.
 func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	r := w.roster.Load()
-	if w.group.Endpoint != nil || r == nil {
+	if r == nil {
 		return false, nil
 	}
 

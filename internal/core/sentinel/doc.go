@@ -1,5 +1,4 @@
-// Package sentinel finds the current master of a Sentinel group, or of an endpoint: an address that fails over, such as
-// the primary endpoint of a managed Redis.
+// Package sentinel finds the current master of a Sentinel group, or behind an address.
 //
 // A [Group] holds the configuration. Each Locker has its own [Watch] of the group, which is the dialer of the group's
 // [node.Voter]. The Watch only tells the voter what it finds. Package trust decides whether the master's answers count; see
@@ -11,7 +10,7 @@
 //   - The roster lists the sentinels that a lookup asks first, the seeds. It discovers others in their replies.
 //   - A stray is a sentinel that may have started apart from its group, with a master of its own.
 //   - A witness is the report of a sentinel that is known to be of the client's group.
-//   - A spare is a kept connection to a server behind an address that fails over.
+//   - A spare is a kept connection to a server behind an address.
 //
 // Package trust defines confirmations, probes, terms, inquiries and the kinds of node, package locate strangers, and package
 // hedge late requests and overtime. Hazards (H12) are listed in docs/design/guards.md.
@@ -31,14 +30,10 @@
 // has known that master, and is clock.Longest, for "always", where no real sentinel is asked. After a change of the master,
 // [Watch.HasSteppedDown] and [Watch.Peers] query the old one for the voter.
 //
-// # Endpoints
+// # Addresses
 //
-// An endpoint has no sentinels, so it is treated as a group with one: a lookup opens a new connection, and reports the
-// run_id of the server that answers (endpoint.Ask in endpoint.go). A new run_id counts as a failover. One connection
-// to each server is kept, because the address no longer leads to a server once it has been replaced (spares.go). A server
-// with a silent replica is not confirmed, since that replica may have been promoted.
-//
-// The address of a plain node gets the same probe from an [Address], without the rule about silent replicas.
+// An [Address] looks up the master with a new connection, a probe (address.go). It keeps one connection to each server, because
+// the address no longer leads to a server once that has been replaced (spares.go, replaced.go).
 //
 // # Failover clients
 //

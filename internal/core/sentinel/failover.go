@@ -30,10 +30,10 @@ const failoverPatience = 3 * time.Second
 // FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
 // the leader of a failover knows of it at first, so one sentinel can show it, but it takes a majority to rule it out. known is
 // the result of the last call, which stands while its sentinel does not answer and the master is the same. The result
-// is zero for an endpoint, and while no sentinels are known.
+// is zero while no sentinels are known.
 func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	r := w.roster.Load()
-	if w.group.Endpoint != nil || r == nil || r.doubleMaster != "" {
+	if r == nil || r.doubleMaster != "" {
 		return Failover{}
 	}
 	if ctx.Err() != nil {
@@ -42,7 +42,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 
 	// Only the holder of the lookups' turn may read these fields.
 	last, err := hedge.InTurn(ctx, w.lookups, func(context.Context) (majority, error) {
-		return majority{master: w.follower.Now, discovered: w.discovered}, nil
+		return majority{master: w.followed, discovered: w.discovered}, nil
 	})
 	if err != nil {
 		return cmp.Or(known, Failover{isPossible: true})
@@ -91,7 +91,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 }
 
 // showsFailoverFrom reports whether the sentinel is replacing m, or knows a later master.
-func (r Report) showsFailoverFrom(m trust.MasterInfo) bool {
+func (r Report) showsFailoverFrom(m trust.Confirmation) bool {
 	knowsLater := r.Master != m.Addr && r.Epoch > m.Epoch
 	return r.Known && (r.Replaces == m.Addr || knowsLater)
 }

@@ -14,14 +14,12 @@ import (
 // MaxSentinels limits both the configured sentinels and the discovered ones.
 const MaxSentinels = 16
 
-// Group is the configuration of a Sentinel group or an endpoint. The run-time state is in each Locker's [Watch].
+// Group is the configuration of a Sentinel group. The run-time state is in each Locker's [Watch].
 type Group struct {
 	Name     string
 	Addrs    []string // the configured sentinels (seeds)
 	Database int
-	Wire     Wire // unused for an endpoint, whose Watch makes its own
-
-	Endpoint backend.Dialer // set for an address that fails over, which has no sentinels
+	Wire     Wire
 
 	// These are set for a failover client, in place of Name and Addrs.
 	client *knownClient
@@ -44,9 +42,6 @@ type Wire interface {
 func (g *Group) Node() string {
 	if g.client != nil {
 		return g.client.name
-	}
-	if g.Endpoint != nil {
-		return "redis+endpoint://" + g.Name
 	}
 
 	s := fmt.Sprintf("redis+sentinel://%s/%s", strings.Join(g.Addrs, ","), g.Name)

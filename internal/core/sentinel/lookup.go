@@ -17,10 +17,9 @@ import (
 
 // majority is the result of a successful lookup.
 type majority struct {
-	master     trust.MasterInfo
-	asked      clock.Moment // when the lookup began
-	discovered []string     // the sentinels that others have listed
-	witnesses  witnesses    // the sentinels that name the master
+	master     trust.Confirmation
+	discovered []string  // the sentinels that others have listed
+	witnesses  witnesses // the sentinels that name the master
 }
 
 // lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
@@ -35,7 +34,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	asked := clock.Quick(w.clock)
 	began := time.Now()
 	if r.doubleMaster != "" {
-		return majority{master: trust.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
+		return majority{master: trust.Confirmation{Addr: r.doubleMaster, Age: clock.Longest, AsOf: asked.Instant}}, nil
 	}
 
 	// A mode without a quarantine goes on at once after the master's restart, so it does not wait until the sentinels
@@ -80,7 +79,8 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	// otherwise hold back its query to the last one.
 	clock.AfterFunc(time.Since(began), func() { giveUp(errOutvoted) })
 
-	found := majority{m, asked, view.discovered, view.witnesses().naming(m.Addr)}
+	m.AsOf = asked.Instant
+	found := majority{m, view.discovered, view.witnesses().naming(m.Addr)}
 	switch {
 	case view.hasDouble(): // minisentinel has answered, in test mode
 		w.keepDouble(m.Addr)
@@ -92,7 +92,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can. In the
 // latter case it reports miss to search, and returns errLeft if that makes the client leave its group.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *locate.Search, miss locate.Miss) (trust.MasterInfo, error) {
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *locate.Search, miss locate.Miss) (trust.Confirmation, error) {
 	var grace <-chan struct{}
 	for {
 		a, answered := poll.Next(grace)
@@ -144,9 +144,6 @@ func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
 	if w.search != nil {
 		w.hearAgain()
 		return w.clientError(view, isOver)
-	}
-	if w.group.Endpoint != nil && len(view.failed) > 0 {
-		return view.failed[0].Err // an endpoint is its own only sentinel
 	}
 	return view.noMajorityError()
 }

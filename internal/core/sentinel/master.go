@@ -40,19 +40,17 @@ func (w *Watch) Confirm(ctx context.Context, _ time.Duration) error {
 }
 
 // Master returns the server that a majority of the sentinels reports as the master. It confirms that server to the
-// voter, and tells the voter if it has replaced another.
+// voter.
 //
-// The result of a lookup that ended less than maxAge ago is reused, with two exceptions for a successful one. An
-// endpoint's lookup is repeated, because it also opens the connection that the caller needs. A lookup is also repeated
-// if its confirmation has expired, as after a suspend.
-func (w *Watch) Master(maxAge time.Duration) (trust.MasterInfo, error) {
+// The result of a lookup that ended less than maxAge ago is reused, unless its confirmation has expired, as after a suspend.
+func (w *Watch) Master(maxAge time.Duration) (trust.Confirmation, error) {
 	return w.master(w.ctx, maxAge)
 }
 
 // master is Master as a request of ctx. A lookup that is late goes on even if ctx has no overtime.
-func (w *Watch) master(ctx context.Context, maxAge time.Duration) (trust.MasterInfo, error) {
+func (w *Watch) master(ctx context.Context, maxAge time.Duration) (trust.Confirmation, error) {
 	calledAt := time.Now()
-	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (trust.MasterInfo, error) { return w.refresh(ctx, maxAge, calledAt) })
+	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (trust.Confirmation, error) { return w.refresh(ctx, maxAge, calledAt) })
 }
 
 // canReuseLookup reports whether the last lookup serves a call of Master that came at calledAt. It needs a turn of w.lookups.
@@ -65,13 +63,13 @@ func (w *Watch) canReuseLookup(maxAge time.Duration, calledAt time.Time) bool {
 	}
 
 	// time.Since misses a suspend. The voter's clock does not, and then shows that the confirmation has expired.
-	return w.group.Endpoint == nil && !w.voter.IsUnconfirmed()
+	return !w.voter.IsUnconfirmed()
 }
 
 // refresh does the work of Master, in a turn of w.lookups.
-func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time.Time) (trust.MasterInfo, error) {
+func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time.Time) (trust.Confirmation, error) {
 	if w.canReuseLookup(maxAge, calledAt) {
-		return w.follower.Now, w.lookupErr
+		return w.followed, w.lookupErr
 	}
 
 	// The attempts get a copy, because they may outlast the turn that guards w.discovered.
@@ -83,7 +81,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time
 	w.lookupEnded = time.Now()
 	w.lookupErr = err
 	if err != nil {
-		return trust.MasterInfo{}, err
+		return trust.Confirmation{}, err
 	}
 
 	if w.hasConfiguredSentinels() {
@@ -95,58 +93,31 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time
 		w.discovered = found.discovered
 	}
 
-	was := w.follower.Now
-	moved := w.follower.learn(found.master)
-	m := w.follower.Now
+	was := w.followed
+	m := following(found.master, was)
+	w.followed = m
 	w.mu.Lock()
 	w.current = m.Addr
 	w.mu.Unlock()
+	w.voter.Confirm(m)
 
-	// For an endpoint, Addr is the server's ID. For a group, the voter fills in the run_id of its own server.
-	if moved {
-		old := trust.OldMaster{Addr: was.Addr}
-		newID := ""
-		if w.group.Endpoint != nil {
-			old.ID = was.Addr
-			newID = m.Addr
-		}
-		w.voter.RecordReplaced(old, newID)
-	}
-	w.voter.ConfirmMaster(m, moved, found.asked)
-
-	// A voter that still dials the silent old master must not sit out its pause. An endpoint's voter waits for this lookup.
-	if moved && w.group.Endpoint == nil {
+	// A voter that still dials the silent old master must not sit out its pause.
+	if m.Replaces(was) {
 		w.lookupPace.Patience.Hurry()
 	}
 
-	// An endpoint needs no subscription, since it announces no failovers. It needs no polling, since it has no
-	// sentinels that could forget how long they have known the master.
-	if w.group.Endpoint == nil {
-		w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
-		w.startPolling(node.SentinelEvery)
-	}
+	w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
+	w.startPolling(node.SentinelEvery)
 	return m, nil
 }
 
-// followedMaster tracks which master a voter follows. It does no I/O and reads no clock.
-type followedMaster struct {
-	Name string           // the group's name
-	Now  trust.MasterInfo // the master that a majority last reported
-}
-
-// learn records the master that a majority has reported. moved reports whether it replaces another master, whose
-// connections must then be dropped. It accepts a lower config epoch, which means that the sentinels were recreated,
-// or restored from before a failover. The master's term then decides whether it may vote (trust/term.go).
-func (f *followedMaster) learn(m trust.MasterInfo) (moved bool) {
-	was := f.Now
-	isSameNaming := m.Addr == was.Addr && m.Epoch <= was.Epoch
+// following returns the master m that a majority has reported, as the one that comes after was. A lower config epoch is accepted:
+// the sentinels were recreated, or restored from before a failover. The master's term then decides whether it may vote.
+func following(m, was trust.Confirmation) trust.Confirmation {
 	// SENTINEL RESET clears the run_id. The last one is kept, so that a later change of the process still shows.
+	isSameNaming := m.Addr == was.Addr && m.Epoch <= was.Epoch
 	if m.RunID == "" && isSameNaming {
 		m.RunID = was.RunID
 	}
-	f.Now = m
-
-	// A replaced master may run on, and would keep granting locks over a connection that stayed open.
-	hasNewAddr := was.Addr != "" && was.Addr != m.Addr
-	return hasNewAddr || m.TakesAddressOf(was) //mutant:KeptPipelines false
+	return m
 }

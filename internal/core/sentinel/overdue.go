@@ -93,11 +93,6 @@ var errOutvoted = errors.New("a majority has answered")
 // started outlasts its lookup, so that a distant sentinel gets a connection too. If it is late when the context needed
 // ends, it is cancelled, unless it becomes the sentinel's overdue query.
 func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
-	// An endpoint's query changes the current server, so it must end with its lookup.
-	if w.group.Endpoint != nil {
-		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
-	}
-
 	// Lookups end at a majority, so the last one may still be using the connection to this sentinel.
 	sem := w.askSem(addr)
 	select {

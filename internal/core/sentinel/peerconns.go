@@ -18,7 +18,7 @@ import (
 
 // keptPeers has the connections of the current inquiry. Its rounds do not overlap.
 type keptPeers struct {
-	ctx context.Context // the Watch's
+	ctx context.Context // its follower's
 	wg  *sync.WaitGroup
 
 	mu     sync.Mutex
@@ -64,7 +64,7 @@ func (k *keptPeers) end() {
 	}
 }
 
-// close stops the timer of end. The connections close with the Watch's context.
+// close stops the timer of end. The connections close with k.ctx.
 func (k *keptPeers) close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

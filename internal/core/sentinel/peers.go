@@ -2,7 +2,6 @@ package sentinel
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -14,51 +13,41 @@ import (
 // has stepped down, and that the new one has all its locks. The old master is found among the replicas of the new one,
 // so that even a client that was never connected to it can query it.
 
-// replicaDialer is implemented by an endpoint's Dialer if it can connect to the replicas that the server lists.
-type replicaDialer interface {
-	// ReplicaAt returns nil for an address that must not be dialled.
-	ReplicaAt(addr string) backend.Dialer
-}
-
-// Peers queries the master and the replicas that it lists. Behind an endpoint the replicas may be unreachable, so Peers
-// also tries the kept connection to the old master. An endpoint's Wire finds that by the server's run_id, q.Former.
+// Peers queries the master and the replicas that it lists.
 func (w *Watch) Peers(ctx context.Context, q trust.Question, timeout time.Duration) trust.Peers {
 	addr, ok := w.currentMaster()
 	if !ok {
 		return trust.Peers{}
 	}
+	return w.peers.ask(ctx, q, timeout, peer{addr, w.wire.Dial}, w.wire.Dial)
+}
 
-	conns := w.peers.begin(q)
-	defer w.peers.end()
-	at := func(addr string, dial dialFunc) locate.Asker {
-		conn := conns.to(addr, dial)
+// peer is a server, and the way to it.
+type peer struct {
+	addr string
+	dial dialFunc
+}
+
+// ask is one round of an inquiry. It queries the master, the replicas that the master lists, and others.
+func (k *keptPeers) ask(ctx context.Context, q trust.Question, timeout time.Duration, master peer, dialReplica dialFunc, others ...peer) trust.Peers {
+	conns := k.begin(q)
+	defer k.end()
+	askerOf := func(p peer) locate.Asker {
+		conn := conns.to(p.addr, p.dial)
 		return func() backend.Reply { return conn.ask(ctx, timeout) }
 	}
 
 	// The master's reply lists the addresses of its replicas in Values. MaxSentinels serves only as a bound on their
 	// number; no sentinel is asked here.
-	master := at(addr, w.wire.Dial)
-	first := master()
-	var others []locate.Asker
-	if w.group.Endpoint != nil {
-		others = append(others, at(q.Former, w.wire.Dial))
-	}
+	askMaster := askerOf(master)
+	first := askMaster()
 	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
-		others = append(others, at(replica, w.dialReplica))
+		others = append(others, peer{replica, dialReplica})
 	}
 
-	return locate.AskPeers(master, first, others)
-}
-
-func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
-	if w.group.Endpoint == nil {
-		return w.wire.Dial(ctx, addr, timeout)
+	var askers []locate.Asker
+	for _, p := range others {
+		askers = append(askers, askerOf(p))
 	}
-
-	if d, ok := w.group.Endpoint.(replicaDialer); ok {
-		if replica := d.ReplicaAt(addr); replica != nil {
-			return replica.Dial(ctx, timeout)
-		}
-	}
-	return nil, errors.ErrUnsupported
+	return locate.AskPeers(askMaster, first, askers)
 }

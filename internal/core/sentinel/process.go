@@ -49,7 +49,7 @@ func (v *mergedView) countRunIDs(addr string) map[string]int {
 // master returns the master on whose address and process the sentinels agree, and whether there is one. If too few of
 // them show a run_id, but none contradicts another, the master is accepted with Unseen set. In a mode without a
 // quarantine (ignoresRunIDs), the address alone decides.
-func (v *mergedView) master() (trust.MasterInfo, bool) {
+func (v *mergedView) master() (trust.Confirmation, bool) {
 	m, isNamed := v.namedMaster()
 	if !isNamed || v.ignoresRunIDs {
 		return m, isNamed
@@ -84,7 +84,7 @@ func (v *mergedView) blindTo(addr string) (blind []Report) {
 // They would see that one on a new connection. Waiting for them would stop the locks for good, and accepting any process
 // would leave two clients with different ones. It fails if the sentinels then disagree. It also fails if the probe does:
 // the process that refuses this client may be a new one, which others have reached.
-func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m trust.MasterInfo) (trust.MasterInfo, error) {
+func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m trust.Confirmation) (trust.Confirmation, error) {
 	blind := view.blindTo(m.Addr)
 	if !m.Unseen || len(blind) == 0 {
 		return m, nil

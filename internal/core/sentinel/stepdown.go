@@ -14,9 +14,9 @@ import (
 // HasSteppedDown queries an old master directly, and reports whether it has stepped down or is the current master again. The
 // voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
 func (w *Watch) HasSteppedDown(ctx context.Context, old trust.OldMaster, timeout time.Duration) bool {
-	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
+	ask := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	pace := &hedge.Pace{Patience: w.lookupPace.Patience}
-	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Pace: pace, Group: &w.wg})
+	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: ask, Timeout: timeout, Pace: pace, Group: &w.wg})
 
 	// Read the current master only now, since it may have changed during the query.
 	current, open := w.currentMaster()
@@ -39,15 +39,17 @@ func isNoRival(r *backend.Reply, old trust.OldMaster, current string) bool {
 	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true
 }
 
-// identify asks the server at addr what it is, over a new connection, or the kept one to an endpoint's old master. That
-// works even while the server loads its data.
+// identify asks the server at addr what it is, over a new connection. That works even while the server loads its data.
 func (w *Watch) identify(ctx context.Context, addr string, timeout time.Duration) (*backend.Reply, error) {
 	conn, err := w.wire.Dial(ctx, addr, timeout)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
+	return identify(ctx, conn, timeout)
+}
 
+func identify(ctx context.Context, conn backend.Conn, timeout time.Duration) (*backend.Reply, error) {
 	var r [1]backend.Reply
 	return &r[0], hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
 }

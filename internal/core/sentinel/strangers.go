@@ -25,8 +25,8 @@ var (
 	errLeft       = errors.New("another group has taken the place of this one") // makes the lookup begin again
 )
 
-// hasConfiguredSentinels is false for an endpoint and a failover client, whose Watch.home stays empty.
-func (w *Watch) hasConfiguredSentinels() bool { return w.group.Endpoint == nil && w.search == nil }
+// hasConfiguredSentinels is false for a failover client, whose Watch.home stays empty.
+func (w *Watch) hasConfiguredSentinels() bool { return w.search == nil }
 
 // members returns the IDs of the sentinels in the report, and of their master. The master identifies the group even if all
 // its sentinels were set up anew.
@@ -123,6 +123,9 @@ func (w *Watch) screenAnswer(search *locate.Search, r *roster, view *mergedView,
 func (w *Watch) PlanProbe(interval time.Duration) (delay time.Duration, isDue bool) {
 	return w.home.PlanProbe(interval, w.lookupPace.Patience.Crowd())
 }
+
+// IsAbandoned is [locate.Home.IsAbandoned] for the group.
+func (w *Watch) IsAbandoned() bool { return w.home.IsAbandoned() }
 
 // Probe returns the configured addresses that lead to sentinels of another deployment. It uses the connections of the
 // lookups, which are at most redialEvery old.

@@ -100,9 +100,9 @@ func (v *mergedView) isStray(s Report) bool {
 // namedMaster returns the address that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
-func (v *mergedView) namedMaster() (trust.MasterInfo, bool) {
+func (v *mergedView) namedMaster() (trust.Confirmation, bool) {
 	count := make(map[string]int)
-	best := trust.MasterInfo{}
+	best := trust.Confirmation{}
 	for _, s := range v.reports {
 		if s.Known && s.Master != "" && !v.isStray(s) {
 			count[s.Master]++

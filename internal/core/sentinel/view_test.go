@@ -24,7 +24,7 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	v.learn("h2:1", say("b", "m:1", 3, "a", "c"))
 	m, ok := v.master()
 	require.True(t, ok)
-	require.Equal(t, trust.MasterInfo{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
+	require.Equal(t, trust.Confirmation{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
 
 	v = newMergedView("g", 3)
 	v.learn("h1:1", say("a", "m:1", 1))

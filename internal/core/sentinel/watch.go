@@ -16,7 +16,7 @@ import (
 
 // This file has the state of a Watch, and creates and closes it. master.go has its main work.
 
-// Watch tracks the master of a Sentinel group or an endpoint for one Locker, and makes the voter drop its connection
+// Watch tracks the master of a Sentinel group for one Locker, and makes the voter drop its connection
 // when the master is replaced. It looks up the master when the voter asks, when a sentinel announces a failover or
 // disconnects, and while the Locker holds leases. Otherwise it sends nothing.
 type Watch struct {
@@ -38,16 +38,16 @@ type Watch struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts subscriptions, queries in flight and other goroutines
 
-	lookups     *hedge.Turns   // admits one lookup at a time, and guards the fields of this block
-	lookupPace  hedge.Pace     // of the attempts within the lookups
-	lookupEnded time.Time      // when the last lookup ended
-	lookupErr   error          // the error of the last lookup
-	follower    followedMaster // the master that a majority last reported
-	discovered  []string       // addresses of the sentinels that other sentinels have listed
+	lookups     *hedge.Turns       // admits one lookup at a time, and guards the fields of this block
+	lookupPace  hedge.Pace         // of the attempts within the lookups
+	lookupEnded time.Time          // when the last lookup ended
+	lookupErr   error              // the error of the last lookup
+	followed    trust.Confirmation // the master that a majority last reported
+	discovered  []string           // addresses of the sentinels that other sentinels have listed
 
 	mu             sync.Mutex
 	askSems        map[string]chan struct{}        // by sentinel address; each admits one query that is not late
-	current        string                          // the address in follower
+	current        string                          // the address in followed
 	subscriptions  map[string]backend.Subscription // by sentinel address; nil while connecting
 	closed         bool
 	polling        bool      // poll is running
@@ -76,7 +76,7 @@ func (w *Watch) Listen(ctx context.Context, channel string, timeout time.Duratio
 func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	r, ok := w.wire.(*Redis)
 	if !ok {
-		return w.group.Endpoint, nil // nil for the fake sentinels of tests
+		return nil, nil //nolint:nilnil // the fake sentinels of tests
 	}
 
 	m, err := w.Master(locate.LookupTTL)
@@ -97,7 +97,7 @@ func (w *Watch) Close() {
 			subscription.Close()
 		}
 	}
-	if kept, ok := w.wire.(interface{ close() }); ok {
+	if kept, ok := w.wire.(*Redis); ok {
 		kept.close()
 	}
 }
@@ -115,7 +115,7 @@ func (w *Watch) hasFoundMaster() bool {
 // leases.
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
-		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + trust.DeposedFor, follower: followedMaster{Name: g.Name},
+		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + trust.DeposedFor,
 		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -129,9 +129,6 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	if r, ok := g.Wire.(*Redis); ok {
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*sentinelConn)}
 	}
-	if g.Endpoint != nil {
-		c.Kind = trust.Endpoint
-	}
 
 	if g.client != nil {
 		w.search = newSearch(w.ctx, w.wire)
@@ -139,11 +136,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 		w.roster.Store(&roster{name: g.Name, addrs: g.Addrs, size: len(g.Addrs)})
 	}
 
-	// The endpoint needs the voter, so it comes last.
 	w.voter = node.NewVoter(c, w, source, watcher)
-	if g.Endpoint != nil {
-		w.wire = newEndpoint(w.ctx, g.Endpoint, w.voter, &w.wg)
-	}
 	return w
 }
 

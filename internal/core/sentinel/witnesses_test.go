@@ -81,7 +81,7 @@ func TestMasterGivenByHand_IsFollowed(t *testing.T) {
 				wire.start("ours", otherMaster, c.sentinels...)
 				wire.showRunID("next", c.sentinels...)
 
-				var m trust.MasterInfo
+				var m trust.Confirmation
 				for range c.lookups {
 					m, _ = w.Master(0)
 				}

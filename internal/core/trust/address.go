@@ -2,114 +2,136 @@ package trust
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file follows the address of a Plain node, which may move although nobody has declared that (hazard H12). Each new
-// connection shows where the address leads, be it the one for the calls or a probe. Unlike an endpoint, a Plain node does
-// not lose its vote if no probe succeeds. Only a move that is seen has an effect: the transport leaves the old server, and
-// a server to which the address leads back serves a quarantine.
+// This file orders the masters that an address leads to. Any address may move (hazard H12), and nothing counts its failovers.
+// So each client remembers where its own new connections have led, and tells by the servers' histories which is the newer one.
 
-// ProbeLimit is how long a probe may take. It allows for a name server that does not answer.
-const ProbeLimit = 10 * time.Second
-
-// errUnprobed is the error of a call that was sent before a check showed that it should have waited for a probe.
-var errUnprobed = errors.New("it has or had a replica, which may have been promoted; the next request checks where its address leads")
-
-// Destination is a server that an address leads to.
-type Destination struct {
-	ID             string // the run_id, unless the server hides that
-	RefusesWrites  bool   // as when it has none of the replicas that min-replicas-to-write demands
-	replid, former string
+// Reached returns the Confirmation of a new connection, whose dial began at dialled. r is its master's successful reply to
+// Identify or to the connection check.
+func Reached(r *backend.Reply, dialled clock.Instant) Confirmation {
+	id := ServerID(r.Facts)
+	probe := *r // a batch reuses its replies
+	return Confirmation{Addr: id, ID: id, RunID: r.Facts.RunID, AsOf: dialled, IsOwnWord: true, probe: &probe}
 }
 
-// DestinationOf returns the server that sent r, a successful reply to Identify.
-func DestinationOf(r *backend.Reply) Destination {
-	return newDestination(r.Facts, r.Replid, r.Former)
+// ServerID returns the run_id of a server, or its replication ID if it hides that.
+func ServerID(f *backend.Facts) string { return cmp.Or(f.RunID, f.Replid, HiddenReplid) }
+
+// IsBystander reports whether c has reached another master than confirmed, and that refuses writes for lack of replicas. It grants
+// no lock, so it is no reason to leave a server. A proxy that picks servers by their role leads to a restarted old master, too.
+func (c Confirmation) IsBystander(confirmed Confirmation) bool {
+	return c.ID != confirmed.ID && c.probe.Facts.GoodReplicas == 0
 }
 
-func newDestination(f *backend.Facts, replid, former string) Destination {
-	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.GoodReplicas == 0, replid: replid, former: former}
+// Succeeds reports whether the server that c has reached was promoted from a copy of the one that old has.
+func (c Confirmation) Succeeds(old Confirmation) bool {
+	return c.probe != nil && old.probe != nil && c.probe.Former != "" && c.probe.Former == old.probe.Facts.Replid
 }
 
-// Succeeds reports whether the server was promoted from a copy of old.
-func (d Destination) Succeeds(old Destination) bool { return d.former != "" && d.former == old.replid }
+// startedAfter returns how much later the server of c has started than that of other. Uptimes are in whole seconds.
+func (c Confirmation) startedAfter(other Confirmation) time.Duration {
+	return c.AsOf.Mono - other.AsOf.Mono - clock.Of(c.probe.Facts.UptimeSecond-other.probe.Facts.UptimeSecond, time.Second)
+}
 
-// address is what is known about where a Plain node's address leads.
+// mastership is a process for as long as it stays a master. Only a promotion changes its former replication ID.
+type mastership struct{ id, former string }
+
+// address is what this client has seen of where an address leads. learnDestination updates it.
 type address struct {
-	// mayFailOver says that the server takes part in replication, so that batches wait for a recent probe. Each
-	// connection check decides that anew. An unexplained change of the replication ID sets it until the next check.
-	mayFailOver bool
+	granting Confirmation // of the last master that accepted writes
+	before   string       // the ID of the one before it
+	left     []mastership // all earlier ones, oldest first
 
-	// The servers that the address has led to. recordDestination updates these for each new connection, be it the
-	// one for the calls or a probe. While returnedAt is set, the server is in a quarantine that only this client knows of.
-	// endReturn ends it.
-	currentID  string        // the server that the address led to last
-	granting   Destination   // the last of those servers that accepted writes
-	left       []string      // the IDs of earlier such servers, oldest first
-	returnedAt clock.Instant // when the address led back to the current server; zero if it did not
+	// returnedAt is when the address led back to the current server, which then has a quarantine that only this client knows
+	// of. endQuarantine makes it zero again.
+	returnedAt clock.Instant
+
+	// rival is the ID of the outranked server until EndOutranking, or the end of the current server's quarantine.
+	rival string
 }
 
-// isProbed reports whether the node is a Plain one whose batches need a recent probe.
-func (n *State) isProbed() bool {
-	return n.config.Kind == Plain && n.address.mayFailOver //mutant:Unprobed false
+// Outranked is a server from which the address has moved to a newer one.
+type Outranked struct {
+	ID         string
+	IsReplaced bool // for all clients, so that its seal is to be made stale
 }
 
-// learnAddress records the server of a connection check that has passed.
-func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
-	if n.config.Kind != Plain {
+// ReplacedID stands for the replication ID in the seal of an outranked server. No server has it, so the seal is stale to clients of
+// every version.
+const ReplacedID = "replaced"
+
+// EndOutranking records that the server id grants no more locks: its seal is stale, or its connection has ended, as at a restart.
+// Until then no renewal counts on the server that has got its address. That may be a copy, while the key expires on the original.
+func (n *State) EndOutranking(id string) {
+	if n.address.rival == id {
+		n.address.rival = ""
+	}
+}
+
+// learnDestination records this client's own new connection.
+func (n *State) learnDestination(c Confirmation, now clock.Instant) {
+	n.learnProbe(c.ID, c.AsOf)
+	n.replicas.observe(c.ID, c.probe.Replicas, c.AsOf)
+
+	// A server that refuses writes grants no locks, so the server before it has missed none.
+	a := &n.address
+	old := a.granting
+	if c.IsBystander(old) { //mutant:BystanderReplaces false
 		return
 	}
 
-	// A server with min-replicas-to-write is meant to have replicas, even if none is connected.
-	hasReplicas := f.Replicas > 0 || f.RequiresReplicas()
-	// A replica that is gone counts too, since it may have left by being promoted.
-	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
-	n.address.mayFailOver = hasReplicas || hadReplicas || f.Promoted
+	a.granting = c
+	if !c.Replaces(old) {
+		return
+	}
 
-	n.recordDestination(newDestination(f, n.process.replid, n.process.former), now)
+	wasLeft := slices.Contains(a.left, mastership{c.ID, c.probe.Former}) //mutant:LeftServer false
+	a.left = append(a.left[max(0, len(a.left)-maxOld):], mastership{old.ID, old.probe.Former})
+	a.before = old.ID
+
+	// Name servers disagree for a while after a failover. But if the address keeps returning to masters that have nothing in
+	// common, each of them grants every lock.
+	areRelated := c.Succeeds(old) || old.Succeeds(c)
+	areSeveral := wasLeft && !areRelated && n.returnedFor(now) > 0 //mutant:SeveralServers false && areRelated
+	if areSeveral {
+		n.Withhold(n.severalServersError(), now.Mono+n.longQuarantine())
+	}
+
+	// The seal of a server that another master has replaced in between looks valid (hazard H11).
+	isNewer := isNewerMaster(c, old, wasLeft)
+	a.returnedAt = clock.Instant{}
+	if wasLeft || !isNewer {
+		a.returnedAt = now
+	}
+
+	// A stale seal stops all clients, which one host with a stale name must not do. That name leads to an older server, or to a
+	// stranger of any age. An endpoint's successor may look like a stranger.
+	isReplaced := c.Succeeds(old) || areSeveral || n.config.Lag > 0 //mutant:StrangerMarks true
+	if isNewer {                                                    //mutant:NewerMarked true
+		a.rival = old.ID
+		n.notify(Notice{Kind: MasterOutranked, Outranked: Outranked{ID: old.ID, IsReplaced: isReplaced}})
+	}
 }
 
-// recordDestination records that the address leads to d, and reports whether it led to another server before.
-func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool) {
-	a := &n.address
-	moved = a.currentID != "" && a.currentID != d.ID
-	if moved {
-		n.predecessors.add(OldMaster{Addr: a.currentID, ID: a.currentID}, d.ID)
-		a.returnedAt = clock.Instant{}
-		if a.wasReplaced(d) {
-			a.returnedAt = now
-		}
+// isNewerMaster reports whether the master of c came after that of old. A stale name leads only to older ones.
+func isNewerMaster(c, old Confirmation, wasLeft bool) bool {
+	const uptimeError = 2 * time.Second
+	switch later := c.startedAfter(old); {
+	case c.Succeeds(old):
+		return true
+	case old.Succeeds(c): //mutant:Ancestor false
+		return false
+	case later.Abs() > uptimeError: //mutant:OlderProcess false
+		return later > 0
 	}
-	a.currentID = d.ID
-
-	// A server that refuses writes grants no locks, so the server before it has missed none.
-	if d.RefusesWrites {
-		return moved
-	}
-	if a.granting.ID != d.ID {
-		a.left = append(a.left[max(0, len(a.left)-maxOld):], a.granting.ID)
-	}
-	a.granting = d
-	return moved
-}
-
-// wasReplaced reports whether another server has been the master since d was. The seal of d does not show that (hazard
-// H11), and a Plain node has no terms.
-func (a *address) wasReplaced(d Destination) bool {
-	if d.Succeeds(a.granting) {
-		return false // its promotion has made its seal stale
-	}
-
-	// Either this client has left d itself, or it knows only the replica that was promoted in the place of d.
-	wasLeft := slices.Contains(a.left, d.ID) //mutant:LeftServer false
-	isAncestor := a.granting.Succeeds(d)     //mutant:Ancestor false
-	return wasLeft || isAncestor
+	return !wasLeft
 }
 
 // hasReturned reports whether the address has led back to a server that has not served a quarantine since.
@@ -117,50 +139,31 @@ func (a *address) hasReturned() bool { return a.returnedAt != clock.Instant{} }
 
 const whyReturned = "its address has led to another master in between, whose locks it does not know (list an address that leads to one master at a time)"
 
+// OneServerAdvice is the fix for an address that leads to several servers.
+const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share; " +
+	"if the address has moved, stop the old server"
+
+func (n *State) severalServersError() error {
+	return diag.Wrong("node "+n.config.Name, "", "has several servers that answer at its address, each of which would grant every lock; "+OneServerAdvice)
+}
+
 // returnedFor returns how much longer the server does not vote because the address has led back to it. It is zero or
 // negative if there is no such wait.
 func (n *State) returnedFor(now clock.Instant) time.Duration {
-	if !n.address.hasReturned() {
+	if !n.address.hasReturned() || !n.settings.HasQuarantine() {
 		return 0
 	}
 	return n.longQuarantine() - now.ShortestSince(n.address.returnedAt)
 }
 
-// endReturn records that the current server has served its quarantine.
-func (a *address) endReturn() {
-	a.returnedAt = clock.Instant{}
-	a.left = slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
-}
-
-// RecordProbe records that a probe that began at began has reached d, and reports whether the address led to another server
-// before. The caller must then drop its connection. A server that refuses writes replaces nobody, unless it was promoted in
-// the place of ours: it may have granted locks before.
-func (n *State) RecordProbe(d Destination, began, now clock.Instant) (moved bool) {
-	n.learnProbe(d.ID, began)
-
-	isSuccessor := d.Succeeds(n.address.granting) //mutant:MuteSuccessor false
-	if d.RefusesWrites && !isSuccessor {
-		return false
-	}
-	return n.recordDestination(d, now)
-}
-
-// endProbe is EndLookup for a Plain node.
-func (n *State) endProbe(l Lookup, err error) {
-	// A failed probe counts from its end, or a busy client would wait anew for each probe that hangs. But if this
-	// process was paused, the failure may be old, and another probe is due.
-	wasPaused := l.Ended.LongestSince(l.Began) > ProbeLimit+time.Second
-	if err != nil && !wasPaused {
-		n.recordDial(l.Ended)
+// confirmByGreeting records that the first check of a new connection to an address is a probe.
+func (n *State) confirmByGreeting(r *backend.Reply, dialled, now clock.Instant) {
+	if n.config.Kind != Address {
 		return
 	}
-	n.recordDial(l.Began)
-}
 
-// recordDial counts a Plain node as confirmed at asked, after a new connection or a probe. A probe that fails shows no
-// move, and so counts like one that has found the server.
-func (n *State) recordDial(asked clock.Instant) {
-	if n.config.Kind == Plain && asked.Mono >= n.confirmedAt.Mono {
-		n.confirmedAt = asked
+	// Calls then wait for a probe, which tries to get past that server.
+	if c := Reached(r, dialled); !c.IsBystander(n.confirmed) {
+		n.Confirm(c, Arrival{Now: now, IsConnecting: true})
 	}
 }

@@ -21,7 +21,7 @@ func sealedCheck(n *State) *backend.Reply {
 }
 
 func TestAnswer_CountsOnlyUnderTheVerdictOfAClosingCheck(t *testing.T) {
-	n := loneState(Plain)
+	n := loneState(Address)
 	for name, c := range map[string]struct {
 		verdict Verdict
 		counts  bool
@@ -42,7 +42,7 @@ func TestAnswer_CountsOnlyUnderTheVerdictOfAClosingCheck(t *testing.T) {
 }
 
 func TestAsAdoption_GrantsOnlyWhatAVerdictHasPassed(t *testing.T) {
-	n := loneState(Plain)
+	n := loneState(Address)
 	verdict := n.JudgeBatch(Batch{Check: sealedCheck(n)}, at(time.Hour))
 
 	judged := answerTo(n, &verdict, backend.Extend, backend.Mine)
@@ -53,7 +53,7 @@ func TestAsAdoption_GrantsOnlyWhatAVerdictHasPassed(t *testing.T) {
 }
 
 func TestRejection_LastsUntilTheNextConnection(t *testing.T) {
-	n := loneState(Plain)
+	n := loneState(Address)
 	now := at(time.Hour)
 	counts := func() bool {
 		verdict := n.JudgeBatch(Batch{Check: sealedCheck(n)}, now)

@@ -5,9 +5,10 @@
 //
 //	a connection was opened or has ended   ReadGreeting, AdoptGreeting, RecordDisconnect, RecordNoAnswer
 //	a batch was answered                   ResolveIdentities, ReadHello, JudgeBatch, ReadSealReply, in this order
-//	a lookup has named the master          ConfirmMaster, ConfirmOwner, ConfirmEpoch, RecordProbe, RecordReplaced
+//	a lookup has named the master          Confirm
 //	a lookup has ended                     EndLookup, RejectUnconfirmed
 //	other servers were asked               ReadPeers, EndQuery
+//	other clients were found               RecordCrowd, Withhold
 //
 // In return it gets a [Verdict] on each batch, by which [State.Answer] turns a reply into a vote. [Wants] are the actions
 // that the State asks for, and ClosingCheck, BeginSeal and BeginRecord build their calls. [Status], [Survey] and the notices only
@@ -28,8 +29,8 @@
 //     check (Hello) also reads which process the server is, by its run_id.
 //   - A seal is stale if it has another replication ID than its server, and foreign if it has other settings than this client.
 //   - The origin is a key beside the seal that names the sealed process, and the cause of the quarantine.
-//   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of an address:
-//     a new connection, which shows where the address leads.
+//   - A [Confirmation] is the result of a lookup of the master. A probe is the lookup of an address: a new connection, which
+//     shows where the address leads. An endpoint is an address whose quarantines are all long.
 //   - The probe record is a key in which the clients of an address take turns to probe, and share the result (shared.go).
 //   - An epoch is the number that orders a node's masters. The term is the epoch that is stored with a seal.
 //   - The lag is for how long a replaced master may still grant locks. The long quarantine includes it, and the short one
@@ -47,9 +48,8 @@
 //   - A promoted replica has the seal that it copied from its master. Its promotion has given it a new replication ID, so
 //     that seal is stale too, and it gets the long quarantine.
 //   - An old master that has been demoted fails by its role. One that has not noticed its replacement has a valid seal, but
-//     its last confirmation expires before its successor's quarantine ends (failover.go). If it becomes the master again,
-//     its seal has an outdated term (term.go). Both hold for sentinels and Clusters. An endpoint's address must also follow
-//     the failover in time, and not lead back. A Plain node loses its vote only if this client sees its address move
+//     its last confirmation expires before its successor's quarantine ends (confirmation.go). If it becomes the master
+//     again, its seal has an outdated term (term.go). An address must follow the failover in time, and not lead back
 //     (address.go). A5 in docs/assumptions.md has a table of these cases.
 //
 // Everything else shortens a quarantine, or lets a renewal count during one, and needs a proof: origin.go, spared.go,

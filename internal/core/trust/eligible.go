@@ -39,10 +39,7 @@ type Batch struct {
 	Sent   clock.Instant
 	Check  *backend.Reply // to the closing check; nil if the batch had none
 	Record *backend.Reply // to the call of [State.BeginRecord]; nil if the batch had none
-
-	// IsUnprobed says that the batch was sent without a recent confirmation: ahead of its Record, or to a Plain node whose
-	// probe was not overdue.
-	IsUnprobed bool
+	Asked  clock.Instant  // the latest time from which one of its votes would count; zero if it has none
 }
 
 // JudgeBatch records that b was answered, and returns the verdict on its answers. [State.ResolveIdentities] must have seen its
@@ -52,35 +49,26 @@ func (n *State) JudgeBatch(b Batch, now clock.Moment) (v Verdict) {
 	// a slow reply does not pass for a recent one.
 	n.seal.asked = b.Sent.Mono
 
-	isConfirmedByRecord := false
+	// The record is read after the replicas, since the loss of one limits it.
+	if b.Check != nil && b.Check.Code == backend.OK {
+		n.replicas.observe(n.serverID(), b.Check.Replicas, b.Sent) //mutant:SilenceByProbe skip
+	}
 	if b.Record != nil {
-		isConfirmedByRecord = n.readRecord(b.Record, b.Sent, now.Instant)
+		n.readRecord(b.Record, b.Sent, now.Instant)
 	}
 
 	switch {
 	case n.rejection != nil: //mutant:UnfitVotes false
 		// The server was rejected, as by a connection check, for a reason that a closing check need not show.
 		v = Verdict{vote: failVote(n.rejection), err: n.rejection}
-	case b.IsUnprobed && b.Record != nil && !isConfirmedByRecord:
-		// Only its own record counts for such a batch. Any other confirmation since then may be that of a successor.
-		v = Verdict{vote: vote.Failed, err: errUnconfirmedEndpoint, IsProvisional: true}
-	case b.IsUnprobed && b.Record == nil && n.isProbed(): //mutant:LearntLate false
-		// The server has turned out to have a replica, so its address may have moved before this batch was sent.
-		v = Verdict{vote: vote.Failed, err: errUnprobed}
-		v.IsProvisional = true
 	case b.Check == nil:
 		v = Verdict{vote: vote.Failed, err: errNoCheck}
 		//mutant:ResumedUnchecked v = Verdict{ok: true}
 	default:
-		v = n.readClosingCheck(b.Check, now)
+		v = n.readClosingCheck(b, now)
 	}
 
-	// A first replica changes the replication ID, so until the connection check tells, the server may have one.
-	if v.NeedsHello {
-		n.address.mayFailOver = true
-		v.IsProvisional = true
-	}
-
+	v.IsProvisional = v.IsProvisional || v.NeedsHello
 	v.sent = b.Sent
 	return v
 }
@@ -88,10 +76,10 @@ func (n *State) JudgeBatch(b Batch, now clock.Moment) (v Verdict) {
 // readClosingCheck evaluates the closing check of a batch. A SET followed by the check is safe without a script: the
 // check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
 // own key.
-func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) Verdict {
+func (n *State) readClosingCheck(b Batch, now clock.Moment) Verdict {
 	// readSeal clears this too, but a failed check does not get there, and would be repeated at once (Wants.Check).
 	n.leftEmpty = false
-	s, read := n.judgeCheck(r, now)
+	s, read := n.judgeCheck(b, now)
 
 	// Another node's seal may be waiting for this check, and must learn that it has failed.
 	if !read && n.members.needsAttention.Load() {
@@ -100,25 +88,24 @@ func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) Verdict {
 	return s
 }
 
-// judgeCheck decides whether the answers that precede the closing check r count. The server must have replied, be a
-// recently confirmed master and have a valid seal without quarantine, and no node may have a foreign seal that blocks
-// all votes. read reports whether the check got as far as reading the seal.
-func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s Verdict, read bool) {
+// judgeCheck decides whether the answers that precede the closing check of b count. The server must have replied, be the
+// recently confirmed master and have a valid seal without quarantine. No node may have a foreign seal that blocks all votes, and
+// nothing may show that another server grants the same locks. read reports whether the check got as far as reading the seal.
+func (n *State) judgeCheck(b Batch, now clock.Moment) (s Verdict, read bool) {
 	//mutant:NoSeal return Verdict{ok: true}, false
 	//mutant:BucketSeal if n.config.ClusterVotes > 0 { return Verdict{ok: true}, false }
+	r := b.Check
+	isConfirmed := n.IsConfirmed(b.Asked, now.Instant) && n.Covers(b.Asked)
 	switch {
 	case r.Code == backend.None:
 		return Verdict{vote: vote.Failed, err: errNoCheck}, false
 	case r.Code != backend.OK:
 		err := n.keys().Explain(r.Err)
 		return Verdict{vote: failVote(err), err: err, EndsConn: diag.DropsConn(r.Err)}, false
-	case n.isUnconfirmed(now.Instant):
+	case !isConfirmed: //mutant:AheadOfRecord !isConfirmed && b.Record == nil
 		// A stall outlasts the confirmations of a whole fleet. The record renews them without a new connection for each.
-		awaitsRecord := n.Sharing().HasCompany
-		return Verdict{vote: vote.Failed, err: n.whyUnconfirmed(), EndsConn: !awaitsRecord, IsProvisional: awaitsRecord}, false
-	case n.watched.excludes(n.runID()): //mutant:ConnectedStays,KeptPipelines false // the sentinels showed none at the connection check
-		// The master's address has led to another process than the one whose run_id the sentinels show (watched.go).
-		return Verdict{vote: vote.Failed, err: n.watched.otherProcessError(n.runID()), EndsConn: true}, false
+		awaitsRecord := b.Record != nil || n.Sharing().HasCompany
+		return Verdict{vote: vote.Failed, err: n.whyUnconfirmed(), EndsConn: !awaitsRecord, IsProvisional: true}, false
 	case !r.Master: //mutant:NoInfo,ReplicaVotes false
 		// A replica loses its own keys at the next sync (hazard H18).
 		return Verdict{vote: vote.Failed, err: ErrReplica, EndsConn: true}, false
@@ -131,7 +118,34 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s Verdict, read 
 		// A foreign seal on any node invalidates the votes of all nodes (promise P2).
 		return Verdict{vote: vote.Foreign, err: err, renews: s.ok && n.members.allowsRenewals()}, true
 	}
+	if err := n.Doubt(now.Instant); err != nil {
+		return Verdict{vote: failVote(err), err: err}, true
+	}
 	return s, true
+}
+
+// withheld is the last reason that was given to Withhold.
+type withheld struct {
+	err   error
+	until time.Duration // monotonic
+}
+
+// Withhold takes the node's vote until the monotonic time until, because err shows that another server may grant its locks too.
+func (n *State) Withhold(err error, until time.Duration) {
+	n.withheld = withheld{err, max(until, n.withheld.until)}
+}
+
+// Doubt returns why another server may grant the same locks as this one, or nil. Not even a renewal counts then.
+func (n *State) Doubt(now clock.Instant) error {
+	if w := n.withheld; w.err != nil && now.Mono < w.until {
+		return w.err
+	}
+
+	// A majority can tell a promoted replica from a dead one.
+	if !n.confirmed.IsOwnWord {
+		return nil
+	}
+	return n.replicas.silenceError(now)
 }
 
 var (

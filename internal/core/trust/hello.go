@@ -22,9 +22,6 @@ type server struct {
 type Hello struct {
 	Reply *backend.Reply
 	Sent  clock.Instant
-
-	// IsOutdated says that the connection is about to be closed, since it may show where the address led before.
-	IsOutdated bool
 }
 
 // ReadGreeting records the first check of a new connection, whose dial began at dialled. It returns why the server cannot
@@ -36,10 +33,7 @@ func (n *State) ReadGreeting(h Hello, dialled clock.Instant, now clock.Moment) e
 	}
 
 	n.beginConnection()
-	n.recordDial(dialled)
-	if n.config.Kind == Plain {
-		n.learnProbe(h.Reply.Facts.RunID, dialled) // its new connection is a probe
-	}
+	n.confirmByGreeting(h.Reply, dialled, now.Instant)
 	n.learnHello(h, now)
 	return nil
 }
@@ -47,7 +41,7 @@ func (n *State) ReadGreeting(h Hello, dialled clock.Instant, now clock.Moment) e
 // AdoptGreeting records that a new connection has already had the check r, as one that the buckets of a Cluster's master
 // share. r shows no seal, so the first batch must carry a check of its own. AdoptGreeting returns whether r has passed,
 // and whether its facts are news.
-func (n *State) AdoptGreeting(r *backend.Reply, sent, answered clock.Instant) (hasPassed, isNews bool) {
+func (n *State) AdoptGreeting(r *backend.Reply, dialled, sent, answered clock.Instant) (hasPassed, isNews bool) {
 	replies := []backend.Reply{*r} // a copy, since ResolveIdentities changes it and buckets share r
 	n.ResolveIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	err := n.HelloError(&replies[0])
@@ -55,13 +49,14 @@ func (n *State) AdoptGreeting(r *backend.Reply, sent, answered clock.Instant) (h
 		return false, false
 	}
 
+	n.beginConnection()
+	n.confirmByGreeting(r, dialled, answered)
+
 	// The greeting may be older than what this node already knows of the same process.
 	isNews = !n.server.known || r.Facts.RunID != n.runID()
 	if isNews {
 		n.learnFacts(r.Facts, sent, answered)
 	}
-
-	n.beginConnection()
 	return true, isNews
 }
 
@@ -159,9 +154,7 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 func (n *State) learnHello(h Hello, now clock.Moment) {
 	r := h.Reply
 	n.learnFacts(r.Facts, h.Sent, now.Instant)
-	if !h.IsOutdated {
-		n.learnAddress(r.Facts, now.Instant)
-	}
+	n.replicas.observe(n.serverID(), r.Replicas, h.Sent)
 	n.ruleOutFailover(r.Facts) // before readSeal, which compares the seal's term
 
 	n.seal.asked = h.Sent.Mono

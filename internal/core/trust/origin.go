@@ -196,7 +196,6 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 	// After a failover, the old master's evidence counts only for its own replica.
 	o := n.origin
 	p := n.process
-	t, hasTerm := parseTerm(r.Term, r.Seal)
 	continuesHistory := p.former == o.replid //mutant:OtherHistory true
 	// A restart from a snapshot shows the same former ID as a promotion does.
 	promoted := p.promoted //mutant:RestartedHeir true
@@ -206,8 +205,9 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 
 	// The old master cannot vouch for locks that it had lost itself, so its own quarantine must be over.
 	quarantined := !n.isQuarantineOver(got, r, now) //mutant:CopiedQuarantine false
-	// Nor does it know the locks of a master in between, which the terms must not show.
-	if !hasTerm || !n.followsTerm(t) || quarantined {
+	// Nor does it know the locks of a master in between, of which there must be no sign.
+	t, hasTerm := parseTerm(r.Term, r.Seal)
+	if !n.followsDirectly(o, t, hasTerm) || quarantined {
 		return origin{}
 	}
 	return origin{former: former{run: o.run, evicted: evictions(got.Replid), epoch: t.epoch}}
@@ -229,16 +229,15 @@ func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Mome
 	return got.At+q <= now.Wall && mayBeThatOld
 }
 
-// followsTerm reports whether the terms show no other master between t and the current term. Sentinels count every
-// failover. An endpoint's epochs are timestamps, so t must only be the latest that this client has seen (term.from).
-// The shards of a Cluster share one epoch counter, so there the inquiry has to decide. A Plain node has no terms.
-func (n *State) followsTerm(t sealedTerm) bool {
+// followsDirectly reports whether nothing shows another master between the current one and the one with origin o and term t.
+// Sentinels count every failover. The shards of a Cluster share one epoch counter, so there the inquiry has to decide.
+func (n *State) followsDirectly(o origin, t sealedTerm, hasTerm bool) bool {
 	switch n.config.Kind {
 	case Sentinel:
-		return t.epoch+1 == n.term.epoch //mutant:SkippedEpoch true
-	case Endpoint:
-		return t.epoch >= n.term.from
-	case Plain, Bucket:
+		return hasTerm && t.epoch+1 == n.term.epoch //mutant:SkippedEpoch hasTerm
+	case Address:
+		return n.address.before == "" || n.address.before == o.run //mutant:AddressBetween true
+	default:
+		return hasTerm
 	}
-	return n.config.Kind == Bucket
 }

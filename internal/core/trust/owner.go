@@ -15,72 +15,58 @@ import (
 //
 // Seals with a term below term.from are invalid, and cause a quarantine. Three steps decide term.from:
 //
-//  1. While the bucket is connected, a higher epoch leaves it alone if the last lookup is at most Lag ago (ConfirmEpoch).
+//  1. While the bucket is connected, a higher epoch leaves it alone if the last lookup is at most Lag ago (learnOwner).
 //     A bucket needs longer than that to move away, fail over and return.
 //  2. When the bucket connects, it becomes the owner's epoch, unless the same master has shown the bucket's seal at most
-//     Lag ago (ConfirmOwner).
+//     Lag ago (learnNewConnection).
 //  3. The connection check that follows lowers it again if no replica of the owner was promoted (ruleOutFailover).
 //
 // A seal that stays valid is rewritten with the higher epoch, so that clients without such evidence accept it too.
 // A slot that was merely migrated and back needs no term: it takes its seal along, which the other owner replaces. "Moving
 // slots" in docs/design/models.md has the model, and the one case that stays open.
 
-// Owner is the master that a majority of the Cluster's masters has named for a bucket.
-type Owner struct {
-	Epoch    int64
-	Replicas int  // how many replicas the Cluster lists for it
-	IsSame   bool // the bucket's last connection led to the same master
-}
-
-// ConfirmOwner records that the bucket is connecting to o, which l has named.
-func (n *State) ConfirmOwner(o Owner, l Lookup) {
+// learnOwner records the epoch of the owner that c names. On a connected bucket it never invalidates a seal. It returns false if
+// the epoch has risen there during a gap in the lookups, so that a new connection and its check have to decide.
+func (n *State) learnOwner(c Confirmation, at Arrival) (isExplained bool) {
 	t := &n.term
-	t.replicas = o.Replicas
-	n.recordConfirmation(l)
-
-	// If the slot returns to an earlier owner, ruleOutFailover must not accept the seal from before it left.
-	if !o.IsSame { //mutant:SlotBack false
-		t.elsewhere = t.epoch // the previous owner's epoch, or 0 at the first connection
-	}
-	if o.Epoch < t.epoch {
-		return // the lookup is older than what we know
-	}
-
-	wasFollowed := o.IsSame && t.known && l.Ended.LongestSince(n.seal.read) <= n.config.Lag
-	if !wasFollowed {
-		t.from = o.Epoch
-	}
-
-	t.epoch = o.Epoch
-	t.at = l.Began
-	t.known = true
-
-	// The ages only limit the trust in sentinels, which may forget an epoch. A Cluster does not.
-	t.age = clock.Longest
-	t.reportedAge = clock.Longest
-}
-
-// ConfirmEpoch records that l has named the same owner of a connected bucket, under epoch. It never invalidates a seal. If
-// the epoch has risen during a gap in the lookups, it confirms nothing and asks for a new connection instead, so that
-// ConfirmOwner and a connection check decide.
-func (n *State) ConfirmEpoch(epoch int64, l Lookup) (mustReconnect bool) {
-	t := &n.term
-	hasRisen := epoch > t.epoch
-	if hasRisen && l.Ended.LongestSince(t.at) > n.config.Lag {
-		return true
-	}
-
-	n.recordConfirmation(l)
-	if epoch < t.epoch {
-		return false // the lookup is older than what we know
-	}
-
-	if hasRisen {
+	hasRisen := c.Epoch > t.epoch
+	switch {
+	case at.IsConnecting:
+		n.learnNewConnection(c, at.Now)
+	case hasRisen && at.Now.LongestSince(t.at) > n.config.Lag:
+		return false
+	case hasRisen:
 		n.seal.recheckTerm = true // the next closing check then finds that the stored term is to be rewritten
 	}
-	t.epoch = epoch
-	t.at = l.Began
-	return false
+
+	// A lower epoch is from a lookup that is older than what we know.
+	if c.Epoch >= t.epoch {
+		t.epoch = c.Epoch
+		t.at = c.AsOf
+	}
+	return true
+}
+
+// learnNewConnection decides which terms are valid on the owner to which the bucket is connecting.
+func (n *State) learnNewConnection(c Confirmation, now clock.Instant) {
+	t := &n.term
+	t.replicas = c.Replicas
+
+	// If the slot returns to an earlier owner, ruleOutFailover must not accept the seal from before it left.
+	isSame := c.ID == n.confirmed.ID
+	if !isSame { //mutant:SlotBack false
+		t.elsewhere = t.epoch // the previous owner's epoch, or 0 at the first connection
+	}
+
+	wasFollowed := isSame && t.known && now.LongestSince(n.seal.read) <= n.config.Lag
+	if !wasFollowed && c.Epoch >= t.epoch {
+		t.from = c.Epoch
+	}
+
+	// The ages only limit the trust in sentinels, which may forget an epoch. A Cluster does not.
+	t.known = true
+	t.age = clock.Longest
+	t.reportedAge = clock.Longest
 }
 
 // ruleOutFailover accepts the seals of the owner's earlier epochs if the connection check f shows that none of its

@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -89,13 +88,6 @@ func (p *predecessors) endQuery(of OldMaster, hasSteppedDown bool) {
 	}
 }
 
-// RecordReplaced records that the master old was replaced. An empty old.ID means the server that was connected last.
-// newMaster is the ID of its successor, or "" if that is not known yet.
-func (n *State) RecordReplaced(old OldMaster, newMaster string) {
-	old.ID = cmp.Or(old.ID, n.runID())
-	n.predecessors.add(old, newMaster)
-}
-
 // BeginQueries returns the old masters that the transport is to ask now whether they have stepped down. It must pass each
 // result to [State.EndQuery].
 func (n *State) BeginQueries(now clock.Instant) []OldMaster { return n.predecessors.beginQueries(now) }
@@ -105,7 +97,7 @@ func (n *State) EndQuery(of OldMaster, hasSteppedDown bool) {
 	n.predecessors.endQuery(of, hasSteppedDown)
 }
 
-// naming says since when the sentinels have named the current master. ConfirmMaster restarts since at a new master, a new
+// naming says since when the sentinels have named the current master. learnNaming restarts since at a new master, a new
 // epoch or a gap in the confirmations. The checks keep the other two fields up to date.
 type naming struct {
 	since     clock.Instant // when the first of an unbroken series of confirmations ended
@@ -128,7 +120,7 @@ func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
 
 	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's
 	// quarantine.
-	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
+	isCurrent := n.confirmed.AsOf.Mono > n.naming.changedAt //mutant:NamedBefore true
 
 	namedFor := now.ShortestSince(n.naming.since)
 	if n.mayHaveTakenAddress() {

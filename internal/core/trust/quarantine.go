@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -47,12 +48,12 @@ func (n *State) longQuarantine() time.Duration {
 	return n.settings.Quarantine + n.predecessorLag()
 }
 
-// predecessorLag returns how long a master that this server may have replaced can continue to grant locks. A Plain node
-// has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica, or its address has led back to it.
+// predecessorLag returns how long a master that this server may have replaced can continue to grant locks. An address
+// that is no endpoint has no lag of its own, so DeposedFor applies if its server was promoted, or it has led back there.
 func (n *State) predecessorLag() time.Duration {
 	hasReplaced := n.replication.wasReplica || n.address.hasReturned()
-	if hasReplaced && n.config.Lag == 0 { //mutant:PlainHeir false
-		return DeposedFor
+	if hasReplaced { //mutant:PlainHeir false
+		return cmp.Or(n.config.Lag, DeposedFor)
 	}
 	return n.config.Lag
 }
@@ -102,7 +103,8 @@ func (n *State) endQuarantine() {
 	n.seal.passed = true
 	n.predecessors = predecessors{}
 	n.eviction.causedQuarantine = false
-	n.address.endReturn()
+	n.address.returnedAt = clock.Instant{}
+	n.address.rival = ""
 	n.members.wasInUse.Store(true)
 	n.members.hasVoted.Store(true)
 }

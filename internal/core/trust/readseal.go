@@ -71,7 +71,6 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) Verdict {
 	spec := n.spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
-	n.learnEndpointTerm(r)
 
 	// The closing check is read before the reply to a Seal call of its batch, so it may be the first to show our new
 	// seal. Any other seal shows that the deployment is not new.
@@ -231,6 +230,11 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 		n.newSeal.age = ageUnasked // the sentinels must be asked after this check (spared.go)
 	}
 
+	// Another client has seen the address lead elsewhere, and that master may still have votes.
+	if got.Replid == ReplacedID && !n.address.hasReturned() { //mutant:MarkedIsShort false
+		n.address.returnedAt = now.Instant
+	}
+
 	n.newSeal.needed = true
 	n.newSeal.expect = r.Seal
 	n.newSeal.replid = r.Replid
@@ -242,11 +246,6 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 		n.newSeal.cause = n.explainStaleSeal(got, r, now)
 	}
 	n.newSeal.cause.spared = n.sparedOf(got, r, now)
-
-	// An endpoint has no epochs of its own, so the client that seals it begins the new term (learnEndpointTerm).
-	if n.config.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
-		n.term.epoch = max(n.term.from+1, n.members.sealTime(now).Milliseconds())
-	}
 }
 
 // readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -158,12 +159,15 @@ func WhyStale(sealed, replid string) string {
 var (
 	errUnconfirmedBySentinels = fmt.Errorf("no majority of the group's sentinels has confirmed this master for %v, so it may have been replaced; "+
 		"the node votes again once a majority of them can be reached", ConfirmationTTL)
-	errUnconfirmedEndpoint = fmt.Errorf("no new connection to the address has reached this server for %v, so another server may have been promoted; "+
-		"the node votes again once a new connection succeeds", ConfirmationTTL)
+	errUnconfirmedAddress = errors.New("no recent new connection to the address has reached this server, so another server may have taken its place; " +
+		"the node votes again once a new connection succeeds in time")
 	errUnconfirmedByCluster = fmt.Errorf("no majority of the Cluster's masters has confirmed this server as the slot's owner for %v, so it may have been replaced; "+
 		"the node votes again once a majority of them can be reached", ConfirmationTTL)
 )
 
 func (n *State) whyUnconfirmed() error {
-	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errUnconfirmedEndpoint, Bucket: errUnconfirmedByCluster}[n.config.Kind]
+	if n.watched.master.excludes(n.runID()) {
+		return n.watched.otherProcessError(n.runID())
+	}
+	return [...]error{Address: errUnconfirmedAddress, Sentinel: errUnconfirmedBySentinels, Bucket: errUnconfirmedByCluster}[n.config.Kind]
 }

@@ -84,7 +84,6 @@ func (n *State) ReadSealReply(r *backend.Reply, now clock.Moment) (hasFailed boo
 		n.sealing.endRewrites()
 		n.sealing.err = nil
 
-		n.learnEndpointTerm(r)
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
 		n.readQuarantine(r, now)
 

@@ -13,19 +13,19 @@ import (
 
 // A busy client sends the new seal with a request. The closing check of that batch is read before the seal's reply.
 func TestTheReasonSurvivesASealThatIsSentWithARequest(t *testing.T) {
-	n := loneState(Plain)
+	n := loneState(Address)
 	now := at(time.Minute)
-	require.ErrorContains(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id"}, now).err, whyNoSeal)
+	require.ErrorContains(t, n.readClosingCheck(Batch{Check: &backend.Reply{Code: backend.OK, Master: true, Replid: "id"}}, now).err, whyNoSeal)
 
 	written := n.BeginSeal(now).Value
 	check := backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: written, Quarantined: true}
-	require.ErrorContains(t, n.readClosingCheck(&check, now).err, whyNoSeal)
+	require.ErrorContains(t, n.readClosingCheck(Batch{Check: &check}, now).err, whyNoSeal)
 	n.ReadSealReply(&backend.Reply{Code: backend.OK, Replid: "id", Seal: written, QuarantineTTL: n.longQuarantine()}, now)
 	require.ErrorContains(t, n.QuarantineAnswer(now).Err, whyNoSeal)
 	require.False(t, n.members.Survey().WasInUse, "the client's own seal shows no earlier use")
 
 	check.Seal = n.spec().Text(now.Wall-time.Second, "id")
-	require.ErrorContains(t, n.readClosingCheck(&check, now).err, whyNoSeal, "a shortened quarantine has the same reason")
+	require.ErrorContains(t, n.readClosingCheck(Batch{Check: &check}, now).err, whyNoSeal, "a shortened quarantine has the same reason")
 }
 
 // The machine that sealed a node had a clock an hour ahead. The first client to read that seal corrects it at once,
@@ -37,7 +37,7 @@ func TestASealFromAClockThatWasAheadIsCorrected(t *testing.T) {
 		past time.Duration // how long ago the quarantine began, by the seal that is put right
 	}{
 		"after the quarantine": {past: 0, meet: func(n *State, ahead string) {
-			require.False(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).ok)
+			require.False(t, n.readClosingCheck(Batch{Check: &backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}}, now).ok)
 		}},
 		"during it": {past: 2 * time.Second, meet: func(n *State, ahead string) {
 			left := n.longQuarantine() - 2*time.Second
@@ -45,7 +45,7 @@ func TestASealFromAClockThatWasAheadIsCorrected(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := loneState(Plain)
+			n := loneState(Address)
 			ahead := n.spec().Text(now.Wall+time.Hour, "id")
 			c.meet(n, ahead)
 
@@ -62,9 +62,9 @@ func TestASealFromAClockThatWasAheadIsCorrected(t *testing.T) {
 // A batch's closing check is read before its Seal reply, although it ran later. So the client may know a seal, and only the
 // quarantine from before that seal.
 func TestAClientEndsOnlyAQuarantineThatItHasRead(t *testing.T) {
-	text := loneState(Plain).spec().Text(time.Second, "id")
+	text := loneState(Address).spec().Text(time.Second, "id")
 	for read, ends := range map[string]bool{text: true, "": false} {
-		n := loneState(Plain)
+		n := loneState(Address)
 		n.seal = lastSeal{text: text, replid: "id", hasTime: true}
 		n.ReadSealReply(&backend.Reply{Code: backend.Other, Seal: read, QuarantineTTL: time.Second}, at(time.Second))
 

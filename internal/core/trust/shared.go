@@ -9,7 +9,7 @@ import (
 )
 
 // This file lets one client's probe confirm a master for all clients of its address. A confirmation needs only that some
-// new connection to the address has reached this process, and has passed the probe's checks (failover.go). So the
+// new connection to the address has reached this process (confirmation.go). So the
 // clients take turns to probe, and keep the result in the probe record on that server (scripts/probes.lua):
 //
 //  1. A client takes a turn, which the server dates by its clock.
@@ -19,11 +19,15 @@ import (
 //
 // A client that finds no recent turn stays unconfirmed, and has to probe by itself. test/model/shared.pml models the rule.
 
-// ShareFrom is the number of connections from which a server's clients share their probes. Fewer cost it little.
-const ShareFrom = 32
+// A client whose name is stale goes on confirming an old master, which only another client's own probe can show. So the record
+// counts only for a time after that probe. The time grows with the fleet, which so makes 20 such probes a second, or 200 while a
+// replica is missing: that one may have been promoted.
+const (
+	ownProbePerLocker = 50 * time.Millisecond
+	maxOwnProbeEvery  = 4 * time.Minute // the probe also renews the spare, which many servers close after 5 idle minutes
 
-// OwnProbeTTL is for how long after its own last probe a client accepts those of others.
-const OwnProbeTTL = 5 * time.Minute
+	doubtProbePerLocker = 5 * time.Millisecond
+)
 
 const (
 	turnEvery = 250 * time.Millisecond // the least time between two turns, which bounds the probes of a whole fleet
@@ -35,8 +39,9 @@ const (
 
 // shared is this client's part in the probe record.
 type shared struct {
+	crowd    int           // see RecordCrowd
 	probedID string        // the master that this client's own last probe has reached; "" if that has failed
-	probedAt clock.Instant // when that probe began
+	probedAt clock.Instant // when the last one began that has reached any
 
 	anchor anchor
 	turn   turn
@@ -74,27 +79,48 @@ type record struct {
 	grantsTurn                     bool
 }
 
-// hasSharedAddress reports whether the node is one whose clients share their probes.
-func (n *State) hasSharedAddress() bool {
-	needsProbes := n.config.Kind == Endpoint || n.isProbed()
-	return needsProbes && n.server.facts.Clients >= ShareFrom && !n.settings.IsTestMode()
-}
+// RecordCrowd records how many Lockers use the node, or 0 if their handshakes are no burden to its server.
+func (n *State) RecordCrowd(lockers int) { n.shared.crowd = lockers }
 
-// mayShare reports whether the probes of other clients may confirm the server. They never overrule this client's own,
-// which may have seen a move or a silent replica.
+// mayShare reports whether the probes of other clients may confirm the server. They never overrule this client's own, which
+// may have seen a move. Only an address has any.
 func (n *State) mayShare() bool {
-	isOwnResult := n.shared.probedID == n.runID() //mutant:OverruledProbe true
-	return n.hasSharedAddress() && n.runID() != "" && isOwnResult
+	s := &n.shared
+	isOwnResult := s.probedID == n.runID() //mutant:OverruledProbe n.config.Kind == Address
+	return s.crowd > 0 && n.runID() != "" && isOwnResult && !n.settings.IsTestMode()
 }
 
-// recordKey returns the key of the probe record. Another address of the same server may not move with this one. And the probe of
-// an undeclared address passes despite a silent replica, so it cannot stand for an endpoint's.
-func (n *State) recordKey() string {
-	kind := "address"
-	if n.config.Kind == Endpoint {
-		kind = "endpoint"
+// recordLimit returns the latest time as of which the record may confirm the server: a span after a time at which this client has
+// itself seen no sign of a failover.
+func (n *State) recordLimit() (from clock.Instant, span time.Duration) {
+	s := &n.shared
+	span = min(clock.Of(int64(s.crowd), ownProbePerLocker), maxOwnProbeEvery)
+	//mutant:NeverOwnProbe return s.probedAt, time.Hour
+	heardAt, isMissing := n.replicas.missingSince()
+
+	// Votes up to DeposedFor after the replica was heard are covered by its quarantine.
+	const covered = DeposedFor - ConfirmationTTL
+	doubtSpan := clock.Of(int64(s.crowd), doubtProbePerLocker)
+	switch coveredFor := heardAt.Mono + covered - s.probedAt.Mono; {
+	case !isMissing || coveredFor >= span: //mutant:RecordWithoutReplica isMissing || !isMissing
+		return s.probedAt, span
+	case coveredFor > doubtSpan:
+		return heardAt, covered
 	}
-	return n.settings.ProbesKey + kind + "@" + n.config.Name //mutant:AnyAddress n.settings.ProbesKey
+	return s.probedAt, min(doubtSpan, span)
+}
+
+// datedWithRecord returns the date of c, or a later one as of which the same process is confirmed. Own probes and others' overlap.
+func (n *State) datedWithRecord(c Confirmation) clock.Instant {
+	if c.ID == n.confirmed.ID && c.AsOf.Mono < n.confirmed.AsOf.Mono {
+		return n.confirmed.AsOf
+	}
+	return c.AsOf
+}
+
+// recordKey returns the key of the probe record. Another address of the same server may not move with this one.
+func (n *State) recordKey() string {
+	return n.settings.ProbesKey + "address@" + n.config.Name //mutant:AnyAddress n.settings.ProbesKey
 }
 
 // BeginRecord returns the call that reads the probe record. It also reports a turn that has succeeded, or else asks for a turn
@@ -127,16 +153,15 @@ func parseRecord(v backend.Value) record {
 	return record{now: f[0].Integer, series: f[1].Integer, reached: f[2].Integer, lastTurn: f[3].Integer, grantsTurn: f[4].Integer == 1}
 }
 
-// readRecord processes the reply to a call of BeginRecord that was sent at sent. It reports whether the record confirms the
-// server now.
-func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) (confirms bool) {
+// readRecord processes the reply to a call of BeginRecord that was sent at sent.
+func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) {
 	s := &n.shared
 	if reply.NoScript || reply.Code == backend.None {
-		return false // the transport asks again
+		return // the transport asks again
 	}
 	if reply.Code != backend.OK || !n.mayShare() {
 		s.hasCompany = false // as when the server refuses the key or all writes
-		return false
+		return
 	}
 
 	r := parseRecord(reply.Result)
@@ -145,24 +170,21 @@ func (n *State) readRecord(reply *backend.Reply, sent, now clock.Instant) (confi
 	began, isDated := s.anchor.dateOf(r, sent)
 
 	// An anchor is kept until it has dated a recent turn. Otherwise each read could be later than the turn that the next one finds.
-	isRecent := r.now-r.reached <= (ConfirmationTTL / 2).Microseconds()
+	isRecent := r.now-r.reached <= (n.Slack() / 2).Microseconds()
 	hasServed := isDated && isRecent && now.LongestSince(sent) <= promptRead
 	if r.series != s.anchor.series || hasServed {
 		s.anchor = anchor{series: r.series, time: r.now, sent: sent}
 	}
-	if !isDated || now.LongestSince(began) > ConfirmationTTL {
-		return false
+
+	if !isDated {
+		return
 	}
 
-	// A client whose name is stale goes on confirming an old master, which only our own probe can show.
-	if now.LongestSince(s.probedAt) > OwnProbeTTL {
-		return false
-	}
-
-	if began.Mono > n.confirmedAt.Mono {
-		n.recordConfirmation(Lookup{Began: began, Ended: now})
-	}
-	return true
+	from, span := n.recordLimit()
+	c := n.confirmed
+	c.AsOf = clock.Earliest(began, from.Add(span)) //mutant:OverdueProbe clock.Earliest(began, from.Add(span+time.Hour))
+	c.isFromRecord = true
+	n.Confirm(c, Arrival{Now: now})
 }
 
 // dateOf returns an instant at or before the start of the probe that r shows as successful. r is the reply to a read that was
@@ -198,12 +220,13 @@ func (s *shared) learnTurns(r record, now clock.Instant) {
 	}
 }
 
-// learnProbe records that this client's probe, which began at began, has reached the master id and passed all checks. id is ""
-// if the probe has not.
+// learnProbe records that this client's probe, which began at began, has reached the master id. id is "" if it has failed.
 func (n *State) learnProbe(id string, began clock.Instant) {
 	s := &n.shared
 	s.probedID = id
-	s.probedAt = began
+	if id != "" {
+		s.probedAt = began
+	}
 
 	// A probe that began before the turn would be reported as newer than it is.
 	isOfTurn := began.Mono >= s.turn.granted.Mono //mutant:EarlyProbe true
@@ -226,6 +249,10 @@ type Sharing struct {
 	HadTurn    bool // the client has had a turn on this connection
 	HasTurn    bool // the others wait for this client's probe
 	HasReport  bool // that probe has succeeded, and BeginRecord reports it
+
+	// The record confirms the server only as of at most OwnProbeWithin after OwnProbeFrom. A probe of this client renews that.
+	OwnProbeFrom   clock.Instant
+	OwnProbeWithin time.Duration
 }
 
 // Sharing returns what is known now.
@@ -236,7 +263,9 @@ func (n *State) Sharing() Sharing {
 
 	s := &n.shared
 	isPending := s.turn.time != 0 && !s.turn.hasSucceeded
+	from, span := n.recordLimit()
 	return Sharing{
+		OwnProbeFrom: from, OwnProbeWithin: span,
 		IsPossible: true, HasCompany: s.hasCompany, HasAnchor: s.anchor.series != 0,
 		HadTurn: s.hadTurn, HasTurn: s.hasCompany && isPending, HasReport: s.turn.hasSucceeded,
 	}

@@ -14,13 +14,23 @@ import (
 
 const playBegins = time.Hour
 
+// crowd is so many Lockers that the record counts for a minute after a client's own probe.
+const crowd = int(time.Minute / ownProbePerLocker)
+
 // sharingState returns the State of an endpoint whose own probe has reached a crowded server, the process runID.
 func sharingState(runID string) *State {
-	n := loneState(Endpoint)
+	n := loneState(Address)
+	n.config.Lag = DeposedFor
 	n.server.facts.RunID = runID
-	n.server.facts.Clients = ShareFrom
-	n.learnProbe(runID, at(playBegins).Instant)
+	n.RecordCrowd(crowd)
+	n.probe(runID, playBegins)
 	return n
+}
+
+// probe records a probe that has reached the process runID at once.
+func (n *State) probe(runID string, began time.Duration, replicas ...backend.Replica) {
+	r := backend.Reply{Facts: &backend.Facts{RunID: runID, GoodReplicas: -1}, Replicas: replicas}
+	n.Confirm(Reached(&r, at(began).Instant), Arrival{Now: at(began).Instant})
 }
 
 // recordServer is an in-memory node that runs probes.lua, and the true time.
@@ -43,9 +53,10 @@ func (s *recordServer) run(c backend.Call) *backend.Reply {
 	return &replies[0]
 }
 
-// read has n read the record without any delay, and reports whether that confirms the server.
+// read has n read the record without any delay, and reports whether the record confirms the server.
 func (s *recordServer) read(n *State) bool {
-	return n.readRecord(s.run(n.BeginRecord()), at(s.now).Instant, at(s.now).Instant)
+	n.readRecord(s.run(n.BeginRecord()), at(s.now).Instant, at(s.now).Instant)
+	return n.confirmed.isFromRecord && !n.hasExpired(at(s.now).Instant)
 }
 
 // recordClient is a client whose messages and probes take as long as a test likes.
@@ -61,7 +72,9 @@ type recordClient struct {
 func (c *recordClient) stepRead(s *recordServer) (confirms bool) {
 	switch {
 	case c.reply != nil:
-		confirms = c.readRecord(c.reply, at(c.sent).Instant, at(s.now).Instant)
+		before := c.confirmed.AsOf
+		c.readRecord(c.reply, at(c.sent).Instant, at(s.now).Instant)
+		confirms = c.confirmed.AsOf != before
 		c.reply = nil
 	case c.call != nil:
 		c.reply = s.run(*c.call)
@@ -87,7 +100,7 @@ func (c *recordClient) stepProbe(s *recordServer, succeeds bool) (began time.Dur
 		c.learnProbe("", at(began).Instant)
 		return 0
 	}
-	c.learnProbe(s.RunID(), at(began).Instant)
+	c.probe(s.RunID(), began)
 	return began
 }
 
@@ -100,7 +113,7 @@ func playRecord(t *testing.T, seed uint64, stepClock func(size time.Duration) ti
 	s.DriftClock(0.99 + 0.02*rnd.Float64())
 	clients := []*recordClient{{State: sharingState(s.RunID())}, {State: sharingState(s.RunID())}, {State: sharingState(s.RunID())}}
 
-	var lastProbe time.Duration // the start of the latest probe that has succeeded
+	lastProbe := playBegins // the start of the latest probe that has succeeded
 	for range 400 {
 		s.now += upTo(100 * time.Millisecond)
 		c := clients[rnd.IntN(len(clients))]
@@ -113,7 +126,7 @@ func playRecord(t *testing.T, seed uint64, stepClock func(size time.Duration) ti
 			lastProbe = max(lastProbe, c.stepProbe(s, rnd.IntN(5) > 0))
 		case c.stepRead(s):
 			confirmations++
-			require.LessOrEqual(t, c.confirmedAt.Mono, lastProbe, "seed %d", seed)
+			require.LessOrEqual(t, c.confirmed.AsOf.Mono, lastProbe, "seed %d", seed)
 		}
 	}
 	return confirmations
@@ -131,7 +144,7 @@ func TestSharedProbe_IsNeverDatedAfterItsStart(t *testing.T) {
 				confirmations += playRecord(t, seed, stepClock)
 			}
 
-			require.Greater(t, confirmations, 2*seeds, "too few to show anything")
+			require.Greater(t, confirmations, seeds/2, "too few to show anything")
 		})
 	}
 }
@@ -162,9 +175,9 @@ func TestSharedProbe_Date(t *testing.T) {
 
 // No scenario of whole Lockers shows this guard, since a client whose probe has failed does not use the record either.
 func TestSharedProbe_EndsItsTurnUnlessItReachesTheServer(t *testing.T) {
-	for name, probe := range map[string]func(*State, Lookup){
-		"it fails":           func(n *State, l Lookup) { n.EndLookup(l, errors.New("no route to host")) },
-		"it reaches another": func(n *State, l Lookup) { n.ConfirmMaster(MasterInfo{Addr: "heir"}, true, l) },
+	for name, probe := range map[string]func(*State, time.Duration){
+		"it fails":           func(n *State, now time.Duration) { n.EndLookup(at(now).Instant, errors.New("no route to host")) },
+		"it reaches another": func(n *State, now time.Duration) { n.probe("heir", now) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newRecordServer(t)
@@ -172,7 +185,7 @@ func TestSharedProbe_EndsItsTurnUnlessItReachesTheServer(t *testing.T) {
 			s.read(n)
 			require.NotZero(t, n.shared.turn)
 
-			probe(n, lookupAt(at(s.now)))
+			probe(n, s.now)
 
 			require.Zero(t, n.shared.turn)
 		})
@@ -186,7 +199,7 @@ func TestSharedProbe_ConfirmsOnlyUntilItIsOld(t *testing.T) {
 
 	s.now += turnEvery
 	s.read(prober)
-	prober.learnProbe(s.RunID(), at(s.now).Instant)
+	prober.probe(s.RunID(), s.now)
 	s.read(prober)
 
 	s.now += ConfirmationTTL - turnEvery
@@ -196,11 +209,6 @@ func TestSharedProbe_ConfirmsOnlyUntilItIsOld(t *testing.T) {
 	require.False(t, s.read(&late))
 }
 
-// No scenario of whole Lockers shows this guard, since the name of an endpoint has a scheme of its own.
-func TestSharedProbe_OfAnUndeclaredAddressHasItsOwnRecord(t *testing.T) {
-	require.NotEqual(t, loneState(Endpoint).recordKey(), loneState(Plain).recordKey())
-}
-
 func TestSharedProbe_CountsOnlyForAWhileAfterTheClientsOwn(t *testing.T) {
 	s := newRecordServer(t)
 	reader, prober := sharingState(s.RunID()), sharingState(s.RunID())
@@ -208,17 +216,17 @@ func TestSharedProbe_CountsOnlyForAWhileAfterTheClientsOwn(t *testing.T) {
 		s.read(reader)
 		s.now += time.Second
 		s.read(prober) // takes a turn
-		prober.learnProbe(s.RunID(), at(s.now).Instant)
+		prober.probe(s.RunID(), s.now)
 		s.read(prober) // reports it
 		return s.read(reader)
 	}
 
-	s.now += OwnProbeTTL - 2*time.Second
+	s.now += time.Minute + ConfirmationTTL - 2*time.Second
 	require.True(t, shareProbe())
 
 	s.now += time.Second
 	require.False(t, shareProbe())
 
-	reader.learnProbe(s.RunID(), at(s.now).Instant)
+	reader.probe(s.RunID(), s.now)
 	require.True(t, shareProbe())
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
@@ -14,14 +13,15 @@ import (
 // Kind says how a node's server is located.
 type Kind uint8
 
-// The kinds of nodes. For every kind but Plain, the current master must be confirmed regularly (failover.go). A Plain
-// node is probed instead (address.go).
+// The kinds of nodes. They differ in who confirms the master (confirmation.go).
 const (
-	Plain    Kind = iota // a server whose address is not declared to move
+	Address  Kind = iota // whichever server an address leads to
 	Sentinel             // the master of a Sentinel group
-	Endpoint             // the master behind an address that fails over
 	Bucket               // one bucket of the locks on a Cluster, or a vote made up of such buckets
 )
+
+// HasTerms reports whether the failovers of such a node are counted (term.go).
+func (k Kind) HasTerms() bool { return k != Address }
 
 // Config describes a node.
 type Config struct {
@@ -31,7 +31,7 @@ type Config struct {
 	Name         string
 	DB           int
 	Timeout      time.Duration // the node timeout, after which a request is late
-	Lag          time.Duration // how long a replaced master of this vote may continue to grant locks: DeposedFor, or 0 for a Plain node
+	Lag          time.Duration // by how much each quarantine is longer: DeposedFor, or 0 for an address that is no endpoint
 }
 
 // State decides whether the answers of one node count. It outlasts the connections, so each part describes the server that
@@ -48,6 +48,8 @@ type State struct {
 	clock       serverClock
 	eviction    eviction
 	replication replication
+	replicas    replicas
+	withheld    withheld
 	rejection   error // why no vote counts on the current connection any more
 
 	// Its seal and quarantine. Every check brings the seal to readSeal (readseal.go), which either accepts it into seal
@@ -65,24 +67,20 @@ type State struct {
 	testModeErr error // why test mode refuses the node; never cleared
 	leftEmpty   bool  // the last check found no seal, and planned none since the Locker was idle
 
-	// Its failovers. Lookups of the master update these (failover.go, owner.go), and for a Plain node its new connections
-	// (address.go). Except on a Plain node, no vote counts once confirmedAt is more than ConfirmationTTL ago.
-	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
-	naming       naming        // for a Sentinel group
-	watched      watched       // for a Sentinel group
-	address      address       // for a Plain node
-	shared       shared        // for an endpoint or a Plain node
-	predecessors predecessors  // the masters that the current one has replaced
-	term         term          // the epoch under which the server is the master
+	// Its failovers. Confirm updates these.
+	confirmed    Confirmation // the last one
+	naming       naming       // for a Sentinel group
+	watched      watched      // for a Sentinel group
+	address      address      // for an address
+	shared       shared       // for an address
+	predecessors predecessors // the masters that the current one has replaced
+	term         term         // the epoch under which the server is the master
 }
 
 // NewState returns the state of a node of m that has not been contacted yet.
 func NewState(m *Membership, c Config) *State {
 	return &State{config: c, settings: &m.settings, members: m}
 }
-
-// isGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.
-func (n *State) isGroup() bool { return n.config.Kind == Sentinel || n.config.Kind == Endpoint }
 
 // keys describes the node's keys, for the advice on a refusal.
 func (n *State) keys() diag.Keys { return n.settings.Keys(n.config.ClusterVotes > 0) }
@@ -95,7 +93,12 @@ func (n *State) spec() seal.Spec {
 }
 
 // sealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
-func (n *State) sealCall(op backend.Op) backend.Call { return n.settings.Call(op, n.config.Lag != 0) }
+func (n *State) sealCall(op backend.Op) backend.Call {
+	return n.settings.Call(op, n.config.Kind.HasTerms())
+}
 
 // runID returns the run_id of the server that the node was last connected to.
 func (n *State) runID() string { return n.server.facts.RunID }
+
+// serverID is [ServerID] for that server.
+func (n *State) serverID() string { return ServerID(&n.server.facts) }

@@ -17,8 +17,11 @@ func at(d time.Duration) clock.Moment {
 	return clock.Moment{Instant: clock.Instant{Mono: d, Boot: d, Wall: d}}
 }
 
-// lookupAt returns a lookup that takes no time.
-func lookupAt(now clock.Moment) Lookup { return Lookup{Began: now.Instant, Ended: now.Instant} }
+// confirmAt records c as the result of a lookup that takes no time.
+func (n *State) confirmAt(now clock.Moment, c Confirmation, isConnecting bool) Outcome {
+	c.AsOf = now.Instant
+	return n.Confirm(c, Arrival{Now: now.Instant, IsConnecting: isConnecting})
+}
 
 // sealingMembership returns the Membership of a client that has asked for a lock.
 func sealingMembership(names ...string) *Membership {
@@ -27,10 +30,10 @@ func sealingMembership(names ...string) *Membership {
 	return m
 }
 
-// loneState returns the State of the only node of a deployment. Every kind but Plain has a lag.
+// loneState returns the State of the only node of a deployment. Every kind but Address has a lag.
 func loneState(kind Kind) *State {
 	c := Config{Kind: kind, Name: "a", Timeout: timeout}
-	if kind != Plain {
+	if kind != Address {
 		c.Lag = DeposedFor
 	}
 	return NewState(sealingMembership("a"), c)

@@ -28,10 +28,9 @@ type Status struct {
 	AwaitsCut        bool          // this client is about to cut a quarantine that a step of the server's clock has lengthened
 
 	// The connection and the master.
-	IsRejected    bool          // no vote counts on the last connection that was opened
-	IsUnconfirmed bool          // the last confirmation has expired; never for a Plain node
-	IsProbed      bool          // the node is a Plain one whose batches need a recent probe
-	ConfirmedAt   clock.Instant // when the last confirmation began
+	IsRejected    bool         // no vote counts on the last connection that was opened
+	IsUnconfirmed bool         // the last confirmation has expired
+	Confirmed     Confirmation // that one
 
 	// The estimate of the server's clock, in µs.
 	ServerTime int64 // its TIME now
@@ -54,9 +53,8 @@ func (n *State) Status(now clock.Moment) Status {
 		AwaitsCut:        n.sealing.wantCut && !n.newSeal.needed && n.members.mayRewriteSeal(),
 
 		IsRejected:    n.rejection != nil,
-		IsUnconfirmed: n.isUnconfirmed(now.Instant),
-		IsProbed:      n.isProbed(),
-		ConfirmedAt:   n.confirmedAt,
+		IsUnconfirmed: n.hasExpired(now.Instant),
+		Confirmed:     n.confirmed,
 
 		ServerTime: n.clock.timeAt(now.Instant),
 		ClockAhead: n.clock.ahead,

@@ -15,26 +15,24 @@ import (
 // H11). A Sentinel group counts its failovers in a config epoch. The epoch under which a seal was written is stored
 // with the seal, and is called its term. A sentinel forgets the epoch when it loses its data or is told to monitor the
 // master afresh, so it also matters for how long a majority of the sentinels has known this master. A Cluster's epochs
-// say less, since they belong to masters and not to slots; see owner.go. An endpoint gets its epochs from the clients
-// (learnEndpointTerm).
+// say less, since they belong to masters and not to slots; see owner.go. An address has no terms (address.go).
 
 // termFormat is the version tag at the start of a term's text.
 const termFormat = "t1"
 
 // term is the term that a new seal gets, and what decides whether the term of a stored seal is still valid.
 type term struct {
-	// known is set by the first lookup of the master. It stays false for a Plain node, which has no terms.
+	// known is set by the first lookup of the master. It stays false for an address.
 	known bool
 
 	// A new seal is stored with epoch. A seal that was stored with less than from is invalid, since another master may
 	// have come after it. from is never above epoch. For a Sentinel group each lookup sets both to the same value (learn).
-	// For a bucket from stays behind while only the owner's epoch rises (owner.go). For an endpoint they come from the
-	// seals (learnEndpointTerm), and a new seal gets a higher epoch (wantSeal).
+	// For a bucket from stays behind while only the owner's epoch rises (owner.go).
 	epoch int64
 	from  int64
 
-	// For how long the server has been the master, as of the last lookup. Only sentinels can forget that, so for an endpoint
-	// or a bucket both ages are clock.Longest.
+	// For how long the server has been the master, as of the last lookup. Only sentinels can forget that, so for a
+	// bucket both ages are clock.Longest.
 	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
 	age         time.Duration // a lower bound; it keeps growing while this client follows the master without a gap
 	reportedAge time.Duration // the age as the sentinels reported it, which is less after they restart
@@ -46,7 +44,7 @@ type term struct {
 
 // learn records the master that a majority reported in a lookup that ended at now. same says that this client has
 // followed that master without a gap.
-func (t *term) learn(m MasterInfo, now clock.Instant, same bool) {
+func (t *term) learn(m Confirmation, now clock.Instant, same bool) {
 	age := m.Age
 	if same && t.known {
 		age = max(age, t.since(now)) // sentinels that have restarted report less than this client has seen
@@ -64,7 +62,7 @@ type sealedTerm struct {
 }
 
 // termText returns the term to store with a seal that is written now: t1|epoch|TIME in µs|seal. If no term is known, as
-// on a Plain node, it returns "", and none is written.
+// for an address, it returns "", and none is written.
 func (n *State) termText(epoch int64, seal string, now clock.Instant) string {
 	if !n.term.known {
 		return ""
@@ -99,17 +97,6 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 		return got.Termed
 	}
 	return t.epoch < n.term.from
-}
-
-// learnEndpointTerm records the highest term seen on an endpoint. Nothing counts an endpoint's failovers except the
-// clients that seal its servers, and such a client may never have seen the previous server. A new term is therefore the
-// wall clock in ms, and above the highest term seen (see wantSeal). If the address later leads back to an old master,
-// the clients that have seen its successor detect that.
-func (n *State) learnEndpointTerm(r *backend.Reply) {
-	if t, ok := parseTerm(r.Term, r.Seal); n.config.Kind == Endpoint && ok && t.epoch >= n.term.from { //mutant:LedBack false
-		n.term.epoch = t.epoch
-		n.term.from = t.epoch
-	}
 }
 
 // unprovenFor returns how much longer the node does not vote because it may have been replaced in a failover that its
@@ -147,10 +134,9 @@ func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 
 // rewrittenEpoch returns the epoch to write when rewriting a valid seal with the given stored term. A Cluster's epochs
 // only rise, so a higher stored epoch comes from a better informed client. Overwriting it would make that client start
-// a quarantine again and again. Sentinels may restart their count, so for them our own epoch is written, as it is for
-// an endpoint (isGroup covers both).
+// a quarantine again and again. Sentinels may restart their count, so for them our own epoch is written.
 func (n *State) rewrittenEpoch(term, seal string) int64 {
-	if t, ok := parseTerm(term, seal); ok && !n.isGroup() {
+	if t, ok := parseTerm(term, seal); ok && n.config.Kind == Bucket {
 		return max(t.epoch, n.term.epoch)
 	}
 	return n.term.epoch

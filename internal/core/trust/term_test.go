@@ -28,7 +28,7 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			n := loneState(c.kind)
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
-			n.ConfirmOwner(Owner{Epoch: c.own}, lookupAt(now))
+			n.confirmAt(now, Confirmation{Epoch: c.own, Age: clock.Longest}, true)
 			text := n.FormatSeal(n.spec(), time.Second, "id")
 			stored := &backend.Reply{Seal: text, Term: termFormat + "|7|0|" + text}
 			n.seal.text = stored.Seal
@@ -49,11 +49,11 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 func TestAConfirmationBySentinelsExpires(t *testing.T) {
 	for after, over := range map[time.Duration]bool{0: false, ConfirmationTTL: false, ConfirmationTTL + 1: true, time.Hour: true} {
 		n := loneState(Sentinel)
-		n.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, lookupAt(at(time.Hour)))
+		n.confirmAt(at(time.Hour), Confirmation{Epoch: 1, Age: time.Hour}, false)
 		now := at(time.Hour + after)
 
-		require.Equal(t, over, n.isUnconfirmed(now.Instant), after)
-		s := n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, now)
+		require.Equal(t, over, n.hasExpired(now.Instant), after)
+		s := n.readClosingCheck(Batch{Check: &backend.Reply{Code: backend.OK, Master: true, Replid: "r"}}, now)
 		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.EndsConn, after)
 	}
@@ -64,14 +64,14 @@ func TestAConfirmationBySentinelsExpires(t *testing.T) {
 // in force, so they have to be asked. It cannot vouch for that itself.
 func TestAReturnedMasterIsSealedOnlyAfterTheOtherNodesAreChecked(t *testing.T) {
 	w := sealingMembership("a", "b")
-	n := NewState(w, Config{Name: "a", Timeout: timeout, Lag: DeposedFor})
+	n := NewState(w, Config{Kind: Bucket, Name: "a", Timeout: timeout, Lag: DeposedFor})
 	other := NewState(w, Config{Index: 1, Name: "b", Timeout: timeout})
 	other.observeSeal(seal.Ours, false, false)
 	n.seal.asked = time.Minute
-	n.ConfirmOwner(Owner{Epoch: 3}, Lookup{})
+	n.confirmAt(at(0), Confirmation{Epoch: 3}, true)
 	text := n.FormatSeal(n.spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: termFormat + "|2|0|" + text}
-	require.True(t, n.readClosingCheck(&r, clock.Moment{}).quarantined)
+	require.True(t, n.readClosingCheck(Batch{Check: &r}, clock.Moment{}).quarantined)
 	require.True(t, w.shouldObserve(1), "nobody would ask the other one")
 	require.False(t, w.maySeal())
 	other.RecordNoAnswer(clock.Instant{Mono: 2 * time.Minute})
@@ -86,11 +86,11 @@ func TestAReturnedMasterIsSealedOnlyAfterTheOtherNodesAreChecked(t *testing.T) {
 func TestAMasterThatStaysHasItsTermRewritten(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		n := loneState(Bucket)
-		n.ConfirmOwner(Owner{Epoch: 1}, lookupAt(at(time.Hour)))
-		n.ConfirmEpoch(1, lookupAt(at(time.Hour)))
+		n.confirmAt(at(time.Hour), Confirmation{Epoch: 1}, true)
+		n.confirmAt(at(time.Hour), Confirmation{Epoch: 1}, false)
 		n.seal.recheckTerm = false
 
-		mustReconnect := n.ConfirmEpoch(2, lookupAt(at(time.Hour+DeposedFor+gap)))
+		mustReconnect := n.confirmAt(at(time.Hour+DeposedFor+gap), Confirmation{Epoch: 2}, false) == NeedsConnection
 
 		require.Equal(t, stayed, n.seal.recheckTerm, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)

@@ -35,7 +35,7 @@ var errUnseen = &diag.Hinted{
 // watched is the process that the sentinels watch at the master's address. Each lookup updates it (learn). It stays zero
 // for other kinds of nodes, and has no run_id in a mode without a quarantine.
 type watched struct {
-	master MasterInfo // the result of the last lookup
+	master Confirmation // the result of the last lookup
 
 	wasSeen bool          // a majority has shown the process to this client
 	seenAt  clock.Instant // when the first such lookup ended; sentinels do not say since when they show a run_id
@@ -44,10 +44,36 @@ type watched struct {
 	otherAt     clock.Instant // when the last lookup that confirmed that one began
 }
 
+// learnNaming records the master that a majority of the sentinels has named in a lookup that has ended at now.
+func (n *State) learnNaming(m Confirmation, now clock.Instant) {
+	wasFollowed := !m.Replaces(n.confirmed) && !n.hasExpired(now)
+	n.watched.learn(m, n.confirmed.AsOf, now)
+	m.Age = n.watched.limitAge(m.Age, now)
+
+	// If the age has fallen, the sentinels may have restarted or been reset, and so have forgotten a failover.
+	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
+		n.seal.recheckTerm = true
+	}
+	if m.Epoch != n.term.epoch {
+		n.newSeal.cause = origin{} //mutant:PlanOfOldTerm skip // another master may have come in between
+	}
+
+	// Renewals wait for an old master's confirmations to expire, counted from naming.since (oldMastersCountFor). That
+	// time restarts whenever another master may have been confirmed in between.
+	isNamedAnew := !wasFollowed || m.Epoch != n.term.epoch
+	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
+		n.naming.since = now
+	}
+
+	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
+	n.term.learn(m, now, wasFollowed)
+	//mutant:SlowAge n.term.at, n.term.age = m.AsOf, m.Age
+}
+
 // learn records the result of a lookup that ended at now. The one before it began at previous.
-func (w *watched) learn(m MasterInfo, previous, now clock.Instant) {
+func (w *watched) learn(m Confirmation, previous, now clock.Instant) {
 	switch {
-	case m.TakesAddressOf(w.master):
+	case m.takesAddressOf(w.master):
 		*w = watched{tookAddress: true, otherAt: previous}
 	case m.Addr != w.master.Addr, m.RunID != w.master.RunID:
 		*w = watched{}
@@ -81,12 +107,6 @@ func (w *watched) limitAge(age time.Duration, now clock.Instant) time.Duration {
 	return min(age, now.ShortestSince(w.otherAt))
 }
 
-// excludes reports whether the sentinels watch another process than the one with runID. A server may hide its run_id.
-func (w *watched) excludes(runID string) bool {
-	areKnown := runID != "" && w.master.RunID != ""
-	return areKnown && runID != w.master.RunID //mutant:AnyRunID false
-}
-
 func (w *watched) otherProcessError(runID string) error {
 	return &diag.Hinted{
 		Err: fmt.Errorf("the server at %s is not the process that the sentinels watch: its run id is %s, and they show %s", w.master.Addr, runID, w.master.RunID),
@@ -96,7 +116,7 @@ func (w *watched) otherProcessError(runID string) error {
 
 // unwatchedError returns why the sentinels do not vouch for the server that sent the connection check r, or nil.
 func (n *State) unwatchedError(r *backend.Reply) error {
-	if n.watched.excludes(r.Facts.RunID) {
+	if n.watched.master.excludes(r.Facts.RunID) {
 		return n.watched.otherProcessError(r.Facts.RunID)
 	}
 	if n.watched.wasSeen || !n.watched.master.Unseen { //mutant:UnseenSealed true

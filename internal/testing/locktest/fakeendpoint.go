@@ -75,7 +75,7 @@ func (a *MovingAddress) Dial(ctx context.Context, timeout time.Duration) (backen
 // OverEndpoint makes a Locker over one endpoint, with a max TTL of a second.
 func OverEndpoint(t *testing.T, a backend.Dialer, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
-	l, err := redlock.New([]redlock.Node{redlock.NodeOver(&sentinel.Group{Name: a.Node(), Addrs: []string{a.Node()}, Database: a.DB(), Endpoint: a})}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
+	l, err := redlock.New([]redlock.Node{redlock.NodeOver(sentinel.Endpoint{Dialer: a})}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
@@ -99,7 +99,7 @@ func NewPromotion(t *testing.T, opts ...redlock.Option) *Promotion {
 	return p
 }
 
-// OverAddress makes a Locker with the default settings over one address that is not declared to move.
+// OverAddress makes a Locker with the default settings over one address.
 func OverAddress(t *testing.T, a backend.Dialer, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.New([]redlock.Node{redlock.NodeOver(a)}, opts...)
@@ -108,8 +108,8 @@ func OverAddress(t *testing.T, a backend.Dialer, opts ...redlock.Option) *redloc
 	return l
 }
 
-// NewUndeclared is like NewPromotion, with the Lockers of OverAddress. The heir is no replica before Replicate.
-func NewUndeclared(t *testing.T) *Promotion {
+// NewAddress is like NewPromotion, with the Lockers of OverAddress. The heir is no replica before Replicate.
+func NewAddress(t *testing.T) *Promotion {
 	t.Helper()
 	p := &Promotion{Old: memnode.New("old", nil), Heir: memnode.New("heir", nil)}
 	p.One, p.Two = AddressOf(p.Old), AddressOf(p.Old)

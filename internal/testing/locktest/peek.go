@@ -85,6 +85,14 @@ func StopListWatch(lockers ...*redlock.Locker) {
 	}
 }
 
+// ShowCrowd makes a Locker believe for good that so many Lockers use each of its nodes.
+func ShowCrowd(l *redlock.Locker, lockers int) {
+	for _, v := range NodesOf(l).Voters {
+		v.Config().Patience.RecordLockers(lockers, clock.Longest) // no smaller count replaces one from the future
+		v.RecordLockers(0)
+	}
+}
+
 // SetQueueCapacity sets how many callers may wait in a FIFO queue, as far as this Locker is concerned.
 func SetQueueCapacity(l *redlock.Locker, n int) {
 	privateField(l, "lines").Elem().FieldByName("Capacity").SetInt(int64(n))
@@ -121,7 +129,7 @@ func SetLag(v *node.Voter, lag time.Duration) {
 
 // ConfirmationOf returns the run_id of a node's server, and when its last confirmation began.
 func ConfirmationOf(n *trust.State) (runID string, began clock.Instant) {
-	return *peek[string](n, "server", "facts", "RunID"), *peek[clock.Instant](n, "confirmedAt")
+	return *peek[string](n, "server", "facts", "RunID"), *peek[clock.Instant](n, "confirmed", "AsOf")
 }
 
 // ConfirmedByRecord returns the run_id of the server of a Locker's first node, if its confirmation is another client's probe.
@@ -133,11 +141,8 @@ func ConfirmedByRecord(l *redlock.Locker) (runID string) {
 	defer mu.Unlock()
 
 	state := reflect.Indirect(privateField(v, "pipeline", "trust")).Addr().Interface().(*trust.State)
-	runID, began := ConfirmationOf(state)
-	ownBegan := max(peek[clock.Instant](v, "pipeline", "lookupBegan").Mono, peek[clock.Instant](v, "pipeline", "dialBegan").Mono)
-
-	// A probe is dated a little after the pipeline has asked for it. The margin also leaves out the client's own turn.
-	if !state.Sharing().HasCompany || began.Mono < ownBegan+node.ConfirmEvery/2 {
+	runID, _ = ConfirmationOf(state)
+	if !*peek[bool](state, "confirmed", "isFromRecord") {
 		return ""
 	}
 	return runID

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file words the errors of a change that was refused or has failed, and the advice in them. judge.go and read.go
@@ -149,7 +150,8 @@ func duplicateServerError(p, q *participant) error {
 	if p.voter().RunID() == "" {
 		return diag.Wrong(what, "", "cannot be told from "+other+", since INFO shows no run_id; make this change as a user who may run INFO")
 	}
-	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
+	isGroup := func(p *participant) bool { return p.voter().Config().Kind == trust.Sentinel }
+	if isGroup(p) != isGroup(q) {
 		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
 	}
 	if p.voter().Config().ClusterVotes == 0 || q.voter().Config().ClusterVotes == 0 {

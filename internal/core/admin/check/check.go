@@ -240,7 +240,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		// may have served since the seal was written.
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, as after their restart or reset, and it may have been replaced before that"
-			if listed := s.Voters[i].Config().Kind; listed == trust.Endpoint || listed == trust.Plain {
+			if !s.Voters[i].Config().Kind.HasTerms() {
 				what = "the address has led to another server since this one was sealed"
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())

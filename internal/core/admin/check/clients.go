@@ -61,22 +61,12 @@ func allOK(reports []Report) bool {
 	return !slices.ContainsFunc(reports, func(r Report) bool { return !r.OK })
 }
 
-// checkAddresses reports nodes whose address leads to several servers. It tries up to three times, because a load
-// balancer may send a new connection to the same server.
+// checkAddresses reports nodes whose address leads to several servers.
 func checkAddresses(ctx context.Context, s *nodeset.Set, reports []Report, answered []int) {
-	var many []int
-	var errs []error
-	unchecked := answered // the nodes for which every try has failed
-	for range 3 {
-		many, errs = s.FindMultiServerNodes(ctx)
-		unchecked = slices.DeleteFunc(slices.Clone(unchecked), func(i int) bool { return errs[i] == nil })
-		if len(many) > 0 || !allOK(reports) {
-			break
-		}
-	}
-
+	many, errs := s.FindMultiServerNodes(ctx)
+	unchecked := slices.DeleteFunc(slices.Clone(answered), func(i int) bool { return errs[i] == nil })
 	for _, i := range many {
-		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", nodeset.OneServerAdvice)
+		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", trust.OneServerAdvice)
 	}
 	for _, i := range unchecked {
 		reports[i].addUnchecked(ctx, "whether several servers answer at its address", errs[i])

@@ -14,8 +14,8 @@ func checkConnections(r *Report, f *backend.Facts, kind trust.Kind) {
 	}
 
 	then := "no client can connect or reconnect"
-	if kind == trust.Endpoint {
-		then = fmt.Sprintf("it stops voting within %v, also for leases that are held, since only a new connection shows where its address leads", trust.ConfirmationTTL)
+	if kind == trust.Address {
+		then = "it stops voting within seconds, also for leases that are held, since only a new connection shows where its address leads"
 	}
 	r.add(Warning, fmt.Sprintf("it has %d of at most %d connections (maxclients): at the limit %s", f.Clients, f.MaxClients, then),
 		"raise maxclients, or close unused connections")

@@ -20,9 +20,6 @@ import (
 
 const twoHolders = "two clients may hold the same lock"
 
-// declareAdvice is the advice for a master that takes part in replication but is listed as a plain server.
-const declareAdvice = "list it as redis+endpoint://, in Go as redlock.Endpoint(rdb.Options()), or as redis+sentinel:// if sentinels watch it"
-
 // maxLagSeconds is the largest min-replicas-max-lag with which a replaced master stops granting locks within
 // [trust.DeposedFor], the time that a failover adds to the quarantine.
 const maxLagSeconds = 10
@@ -30,37 +27,16 @@ const maxLagSeconds = 10
 // replicates reports whether the server has replicas or was one.
 func replicates(f *backend.Facts) bool { return f.Replicas > 0 || f.Promoted }
 
-// checkReplicas adds the findings that follow from the server's replicas and the way it is listed. For a missing
+// checkReplicas adds the findings that follow from the server's replicas. For a missing
 // min-replicas-to-write, see also checkSentinels and checkPlacements.
 func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 	switch {
-	case c.IsGroup() && f.GoodReplicas == 0: // a Sentinel group or an endpoint
+	case c.Lag > 0 && c.Kind != trust.Bucket && f.GoodReplicas == 0: // elsewhere the refused write is the finding
 		r.add(Problem, noReplica, "bring a replica back")
-	case c.Kind == trust.Endpoint && !f.RequiresReplicas():
-		if replicates(f) || f.HadReplicas {
-			r.add(Warning, "it has no min-replicas-to-write: if the address leads to an old master after a failover, as HAProxy does when a stalled master resumes, "+twoHolders,
-				"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10 on the master and its replicas, where the service lets you; if sentinels watch it, list them instead (redis+sentinel://)")
-		}
-	case c.Kind == trust.Plain && replicates(f):
-		checkUndeclared(r, f)
+	case c.Kind == trust.Address && !f.RequiresReplicas() && replicates(f):
+		r.add(Warning, "it has no min-replicas-to-write: if the address leads to an old master after a failover, as HAProxy does when a stalled master resumes, "+twoHolders,
+			"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10 on the master and its replicas, where the service lets you; if sentinels watch it, list them instead (redis+sentinel://)")
 	}
-}
-
-// checkUndeclared warns of the remaining risks of a master that can fail over but is listed as a plain server.
-func checkUndeclared(r *Report, f *backend.Facts) {
-	what := "it is a promoted replica"
-	do := declareAdvice
-	if f.Replicas > 0 {
-		what = fmt.Sprintf("it has replicas (%d)", f.Replicas)
-	}
-	what += ", but is listed as a plain server: clients follow its address after a failover, yet " + twoHolders +
-		" if one is cut off together with the old master or cannot open a new connection, or if the address moves to an empty server"
-
-	if f.Replicas > 0 && !f.RequiresReplicas() {
-		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
-		do += "; and " + diag.MinReplicasAdvice
-	}
-	r.add(Warning, what, do)
 }
 
 // checkReplicationSettings warns about settings of node i that defeat the quarantine after a failover. Only CONFIG GET

@@ -21,8 +21,8 @@ import (
 // checkSentinels adds the findings about the sentinels of node i, if it has any. f describes their master.
 func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
 	w, ok := s.Voters[i].Dialer().(*sentinel.Watch)
-	if !ok || s.Voters[i].Config().Kind != trust.Sentinel {
-		return // an endpoint has a Watch too, but no sentinels
+	if !ok {
+		return
 	}
 
 	c, err := w.TakeCensus(ctx)

@@ -191,7 +191,7 @@ func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 // describeReserve says how many failures the locks survive.
 func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 	onCluster := len(s.Owners) > 0
-	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != trust.Plain })
+	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Lag > 0 })
 
 	more := ""
 	if v.Voting < v.Nodes {

@@ -68,6 +68,8 @@ var faultSets = map[string]faultSet{
 	"sentinel-late":    failOver((*storm).addAgedSentinels, (*storm).sealLate),
 	"sentinel-other":   failOver((*storm).addSentinels, (*storm).meetStranger),
 	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
+	"address-cut":      failOver((*storm).addAddress, (*storm).isolateMaster),
+	"address-back":     failOver((*storm).addAddress, (*storm).switchBack),
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),
 	"cluster-cut":      failOver((*storm).addCluster, (*storm).isolateMaster),
@@ -80,6 +82,7 @@ var faultSets = map[string]faultSet{
 	"shared-endpoint-planned": shareProbes((*storm).addEndpoint, (*storm).switchTwice),
 	"shared-endpoint-back":    shareProbes((*storm).addEndpoint, (*storm).switchBack),
 	"shared-endpoint-move":    shareProbes((*storm).addEndpoint, (*storm).abandonMaster),
+	"shared-address-cut":      shareProbes((*storm).addAddress, (*storm).isolateMaster),
 	"shared-address-planned":  shareProbes((*storm).addAddress, (*storm).switchTwice),
 	"shared-address-move":     shareProbes((*storm).addAddress, (*storm).abandonMaster),
 

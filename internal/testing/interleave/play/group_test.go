@@ -29,7 +29,7 @@ const infoPeriod = 10 * time.Second
 type group struct {
 	s          *storm
 	isEndpoint bool
-	isPlain    bool          // the clients list the endpoint's address as a plain server
+	isPlain    bool          // the clients give the endpoint's address as host:port
 	stopsAlone bool          // the master has min-replicas-to-write
 	cluster    *stormCluster // nil unless the group is a shard
 	servers    [2]*memnode.Node
@@ -78,7 +78,7 @@ func (s *storm) addEndpoint() {
 	s.group.isEndpoint = true
 }
 
-// addAddress is addEndpoint with clients that do not declare the address.
+// addAddress is addEndpoint with clients that give it as host:port.
 func (s *storm) addAddress() {
 	s.addEndpoint()
 	s.group.isPlain = true
@@ -94,7 +94,7 @@ func (g *group) addView(p *process) []redlock.Node {
 	case g.isPlain:
 		return []redlock.Node{redlock.NodeOver(endpoint{v})}
 	case g.isEndpoint:
-		return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "primary", Addrs: []string{"primary"}, Endpoint: endpoint{v}})}
+		return []redlock.Node{redlock.NodeOver(sentinel.Endpoint{Dialer: endpoint{v}})}
 	}
 	return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "group", Addrs: slices.Clone(sentinelAddrs), Wire: v})}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -21,11 +22,9 @@ const (
 	extraSharers = 3
 	// maxSetback bounds the sum of the steps of the servers' clocks. Keys outlast their TTLs by that much.
 	maxSetback = stormTTL
-	// maxSilence is the silence of a replica from which an endpoint's probe fails.
-	maxSilence = 5 * time.Second
 )
 
-// shareProbes is failOver on servers that show so many connections that their clients share probes. During the failover reads
+// shareProbes is failOver on servers that show so many Lockers that their clients share probes. During the failover reads
 // of the record are late, and the servers' clocks are set back. A record must confirm the master before and after.
 func shareProbes(prepare, failover func(*storm)) faultSet {
 	faults := failOver(
@@ -48,9 +47,9 @@ func shareProbes(prepare, failover func(*storm)) faultSet {
 
 // showCrowd makes the clients share their probes. In the larger crowd none probes by itself for longer than a quarantine.
 func (s *storm) showCrowd() {
-	clients := []int{trust.ShareFrom, 1000}[s.rand.IntN(2)]
+	clients := []int{2 * hedge.CrowdSize, 1000}[s.rand.IntN(2)]
 	for _, n := range s.group.servers {
-		n.ShowClients(clients)
+		n.ShowLockers(clients)
 	}
 	s.s.Bracketer = s.checkRecord
 }
@@ -70,8 +69,7 @@ func (s *storm) awaitRecord(when string) {
 
 // disturbRecords plays a failover among the faults that aim at the record.
 func (s *storm) disturbRecords(failover func(*storm)) {
-	// A probe that fails costs an undeclared address no vote, so its storms lose no probe.
-	s.lossy = !s.group.isPlain && s.rand.IntN(3) == 0
+	s.lossy = s.rand.IntN(3) == 0
 	s.delaysRecords = true
 
 	var stepping interleave.WaitGroup
@@ -131,14 +129,13 @@ func (s *storm) abandonMaster() {
 
 // observeProbe runs after every batch, whose connection was dialed at began. It records a probe that the server has passed.
 func (s *storm) observeProbe(began time.Time, calls []backend.Call, b *batch) {
-	if s.group == nil || b.err != nil || calls[0].Op != backend.Identify || b.replies[0].Code != backend.OK {
+	isProbe := calls[0].Op == backend.Identify || calls[0].Op == backend.Hello
+	if s.group == nil || b.err != nil || !isProbe || b.replies[0].Code != backend.OK {
 		return
 	}
 
 	r := &b.replies[0]
-	isHealthyMaster := r.Master && r.Facts.Silence < maxSilence
-	hasPassed := s.group.isPlain || isHealthyMaster
-	if hasPassed && began.After(s.probed[r.Facts.RunID]) {
+	if r.Master && began.After(s.probed[r.Facts.RunID]) {
 		s.probed[r.Facts.RunID] = began
 	}
 }

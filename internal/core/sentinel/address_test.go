@@ -48,40 +48,41 @@ func (c *watched) Send(calls []backend.Call) {
 	c.Conn.Send(calls)
 }
 
-// watchOf returns a Watch that has met the old master of a new address.
-func watchOf(t *testing.T, mode string) (*Watch, *address) {
+// followerOf returns an Address that has met the old master of a new address.
+func followerOf(t *testing.T, mode string) (*Address, *address) {
 	t.Helper()
 	a := &address{old: memnode.New("old", nil), successor: memnode.New("successor", nil)}
 	a.Dialer = a.old.Dialer()
-	c := node.Config{Timeout: time.Second, Lag: trust.DeposedFor, Deployment: node.NewDeployment(seal.NewSettings([]string{"a"}, mode, "p:", time.Second))}
-	w := NewWatch(&Group{Name: "a", Addrs: []string{"a"}, Endpoint: a}, c, clock.System(), node.Watcher{}, nil)
+	c := node.Config{Timeout: time.Second, Deployment: node.NewDeployment(seal.NewSettings([]string{"a"}, mode, "p:", time.Second))}
+	v := node.NewVoter(c, a, clock.System(), node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, OnObserved: func() {}})
+	w := FollowAddress(t.Context(), v, clock.System())
 	t.Cleanup(func() {
-		w.voter.Close()
+		v.Close()
 		w.Close()
-		w.Wait()
 	})
 	require.NoError(t, w.Confirm(t.Context(), time.Second))
 	return w, a
 }
 
-func (a *address) move(t *testing.T, w *Watch) {
+func (a *address) move(t *testing.T, w *Address) {
 	t.Helper()
 	a.moved.Store(true)
 	require.NoError(t, w.Confirm(t.Context(), time.Second))
+	w.outrank(trust.Outranked{ID: a.old.RunID(), IsReplaced: true}) // the voter is not connected, and so does not ask for it
 	synctest.Wait()
 }
 
-// Callers that share the connection to an endpoint each get the reply to their own call, even if they read in reverse
+// Callers that share the connection to an old master each get the reply to their own call, even if they read in reverse
 // order.
 func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, a := watchOf(t, seal.Strict)
+		w, a := followerOf(t, seal.Strict)
 		a.move(t, w)
 		a.old.Delay(time.Millisecond)
 		var all sync.WaitGroup
 		for _, key := range []string{"a", "b", "c", "d"} {
 			a.old.Put(key, key, 0)
-			conn, err := w.wire.Dial(t.Context(), a.old.RunID(), time.Second)
+			conn, err := w.spares.lend(t.Context(), a.old.RunID(), time.Second)
 			require.NoError(t, err)
 			calls := []backend.Call{{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: key, QuarantineKey: "q"}}}
 			r := make([]backend.Reply, 1)
@@ -99,7 +100,7 @@ func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 }
 
 func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
-	const key, termKey = backend.SealPrefix + "p:", backend.TermPrefix + "p:"
+	const key = backend.SealPrefix + "p:"
 	const ours, stale = "v1|strict|1|1000|0|+7|id/e3", "v1|strict|1|1000|0|+7|replaced"
 	for name, c := range map[string]struct {
 		stored, want string
@@ -126,7 +127,6 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 			a.before = func(calls []backend.Call, conn backend.Conn) backend.Conn {
 				if calls[0].Value != "" && calls[0].Expect != ours {
 					a.old.Put(key, ours, 0)
-					a.old.Put(termKey, "t1|5|6|"+ours, 0)
 				}
 				return conn
 			}
@@ -138,7 +138,7 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 				if strings.Contains(c.stored, seal.BestEffort) {
 					mode = seal.BestEffort
 				}
-				w, a := watchOf(t, mode)
+				w, a := followerOf(t, mode)
 				if !c.reader {
 					w.voter.Config().Deployment.EnableSealing()
 				}
@@ -146,7 +146,6 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 				if c.stored != "" {
 					a.successor.Put(key, c.stored, 0)
 					a.old.Put(key, c.stored, 0)
-					a.old.Put(termKey, "t1|5|6|"+c.stored, 0)
 				}
 				if c.then != nil {
 					c.then(a)
@@ -161,8 +160,6 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 					return
 				}
 				require.Equal(t, c.want, got)
-				got, _, _ = a.old.Get(termKey)
-				require.Equal(t, "t1|5|6|"+c.want, got)
 			})
 		})
 	}

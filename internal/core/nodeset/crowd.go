@@ -1,0 +1,63 @@
+package nodeset
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+)
+
+// This file counts the Lockers that use a node, on its server. From that, package hedge tells whether the server is crowded.
+
+// A Locker in use reads the count after firstCount, and then at intervals that double up to ListsEvery, since the first of a fleet
+// find few others. So it is counted in each backend.CountPeriod, unless it exits at once.
+const firstCount = 500 * time.Millisecond
+
+// countLockers keeps the counts up to date until ctx ends.
+func (s *Set) countLockers(ctx context.Context) {
+	countedIn := make([]int64, len(s.Voters)) // the period in which this Locker was counted last
+	for pause := firstCount; s.Pause(ctx, pause); pause = min(2*pause, ListsEvery) {
+		nodes := s.possibleCrowds()
+		hasRested := s.Deployment.Demand.SinceCall(clock.Quick(s.Clock).Mono) > pause // the count would cost it a lookup
+		if len(nodes) == 0 || hasRested {
+			continue
+		}
+
+		answers, _ := s.Ask(ctx, nodes, func(i int) backend.Call {
+			args := []string{strconv.Itoa(int(backend.CountPeriod.Seconds())), strconv.FormatInt(countedIn[i], 10)}
+			return backend.Evaluation{Script: backend.LockersScript, Keys: []string{s.Deployment.ProbesKey + backend.CountSuffix}, Args: args, Outcome: countOutcome}.Call("")
+		})
+
+		// Without an answer the last count stands, since a crowd may be what makes the server late.
+		for _, i := range nodes {
+			if answers[i].Code == backend.OK {
+				period, lockers := answers[i].Reply.Result.List[0], answers[i].Reply.Result.List[1]
+				countedIn[i] = period.Integer
+				s.Voters[i].RecordLockers(int(lockers.Integer))
+			}
+		}
+	}
+}
+
+// possibleCrowds returns the nodes on which to count. Of the votes of one Cluster, the first stands for all.
+func (s *Set) possibleCrowds() (nodes []int) {
+	seen := make(map[*hedge.Patience]bool)
+	for i, v := range s.Voters {
+		patience := v.Config().Patience
+		if !seen[patience] && patience.MayBeCrowded() && v.Serves() {
+			nodes = append(nodes, i)
+		}
+		seen[patience] = true
+	}
+	return nodes
+}
+
+func countOutcome(v backend.Value) backend.Code {
+	if !v.IsListOf(backend.Integer, backend.Integer) {
+		return backend.None
+	}
+	return backend.OK
+}
