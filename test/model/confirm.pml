@@ -10,7 +10,11 @@
  * does without an election. Sentinels do not forget their epochs, and clocks do not drift.
  *
  * A probe may be another client's (shared.pml), or the first check of a new connection. An empty server stands for a copy too,
- * whose keys could only refuse the rival. A partition ends before clients forget a silent replica. */
+ * whose keys could only refuse the rival. A server that has stopped is like one that has become a replica. A partition ends
+ * before clients forget a silent replica. A client that is led to server 1 again does not wait, and so stands for a new one too.
+ *
+ * Behind an address the first claim is about sending: a batch may run and be answered later. The lemma covers that with DELAYS.
+ * A batch runs as its reply is read, and not after the lease that it asks for has ended. */
 
 #ifndef CONFIRM
 #define CONFIRM 1 /* for how many more ticks a confirmation is valid: trust.ConfirmationTTL */
@@ -33,7 +37,9 @@ mtype = {
 	from_end,        /* and those may be as late as the end of the lookup that first named this master */
 	at_reply,        /* and a confirmation has to be valid when the reply arrives */
 	only_sentinel,   /* and sentinels have named the master, since an address may still lead others to the old one */
+	at_send,         /* behind an address, a confirmation has to be valid when the batch is sent */
 	same_process,    /* a vote counts only if its closing check comes from the confirmed process */
+	still_same,      /* and that is the one which is confirmed when the reply is read */
 	only_passed,     /* a probe that fails confirms nothing */
 	promoted_long,   /* a promoted server has the long quarantine */
 	endpoint_long,   /* and so has every server of an Endpoint */
@@ -45,8 +51,11 @@ mtype = {
 	mute_no_proof,   /* reaching another master that refuses writes does not confirm the client's server */
 	mute_no_heir,    /* and does not make its seal stale */
 	led_back,        /* a client that is led back to a server does not count it for a long quarantine */
-	marks_older,     /* a client that sees two masters at one address makes the older one's seal stale */
-	spares_newer     /* and never that of the newer one */
+	marks_older,     /* a client that is led to a newer master marks the older one's seal as replaced */
+	marks_first,     /* and counts no renewal in a short quarantine until it has, or that server has stopped */
+	marks_ancestor,  /* a client that is led from a promoted server back to its old master marks that one's seal */
+	spares_newer,    /* and never that of the newer one */
+	marked_long      /* a client that finds a marked seal begins the long quarantine, and counts no renewal in it */
 };
 
 #ifndef QUORUM
@@ -79,10 +88,11 @@ mtype = {
 /* -DBREAK=name drops an assumption. */
 #define NO_STRAY_QUORUM 1 /* stray sentinels are fewer than their quorum, or their master is mute */
 #define NONE_TWO_BEHIND 2 /* when a master returns, no sentinel or lookup still names it from before it was replaced */
-#define AT_ONCE 3         /* an address moves for all clients at once, if they then wait only for a short quarantine */
-#define KEY_OUTLASTS 4    /* a holder renews in a short quarantine only while its old key outlasts the old server's confirmations */
+#define AT_ONCE 3         /* an address moves for all clients at once, if its new server has the short quarantine */
+#define MARK_ARRIVES 4    /* while the old server runs on, the holder has an open spare, and the server accepts its mark */
 #define SILENCE_SEEN 5    /* a server drops a silent replica only after a closing check has shown it to each client */
 #define HEIR_NOTICED 6    /* an address leads back to a master that accepts writes only if all have left it, or its seal is stale */
+#define MARK_SEEN 7       /* when the address leads back, a holder that has stayed sees the mark before another client seals */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -93,9 +103,10 @@ mtype = {
 
 bool broken;
 #define SAFE !broken
-#define VALID (CONFIRM + 1)
+#define EXPIRED (KIND == ADDRESS && DELAYS -> TTL - 1 : 0) /* for how many ticks an expired confirmation may cover a batch */
+#define VALID (CONFIRM + 1 + EXPIRED)
 #define SHORT (TTL + MARGIN)
-#define LONG (TTL + LAG)
+#define LONG (SHORT + LAG)
 
 typedef Server {
 	unsigned left : 4; /* of the quarantine */
@@ -106,21 +117,25 @@ byte term[3] = { 1, 0, 0 }; /* by server: one more than the epoch of its seal; 0
 
 typedef Client {
 	unsigned server : 2; unsigned under : 2; /* the master that it uses, and its epoch */
-	unsigned valid : 3;   /* ticks until the confirmation expires */
+	unsigned valid : 3;   /* ticks until the confirmation covers no batch */
 	unsigned others : 3;  /* ticks until all confirmations of earlier masters have expired */
 	unsigned shuns : 4;   /* ticks until it counts a server to which it was led back */
 	unsigned astray : 1;  /* its connection leads to the other server */
 	unsigned warned : 1;  /* a closing check has shown it the silent replica */
+	unsigned outranks : 1; /* its mark is on the way to server 0: address.rival. Kept only where renewals wait for it */
 
 	/* The lookup under way. Answers that name another server than the first one did are left out: they only add to the group. */
 	unsigned answers : 2; unsigned first : 3; unsigned found : 2; unsigned foundUnder : 2;
+	unsigned bystander : 1; /* the probe has reached a mute master. Kept only where outranks is */
 	unsigned fresh : 3 /* what would be left of its confirmation */
 };
 #define HOLDER 0
 #define RIVAL 1
 Client client[2];
 #define me client[c]
-#define used (me.astray -> 1 - me.server : me.server)
+#define lingers (!has(still_same) && late > 0 && lateOf == c)
+#define used (lingers -> lateTo : (me.astray -> 1 - me.server : me.server))
+#define wasValid(ticksAgo) (me.valid + (ticksAgo) > EXPIRED)
 #define my n[used]
 
 byte failovers;
@@ -148,19 +163,22 @@ inline tick() {
 
 /* Lookups (internal/core/trust/confirmation.go). */
 
+#define writes(i) (!n[i].mute && !n[i].replica && !(SETTING && STRAYS > 0 && i == STRAY))
 #define isPromoted(i) (i == 1 && !EMPTY)
 #define isLong(i) (KIND == SENTINEL || ENDPOINT && has(endpoint_long) || isPromoted(i) && has(promoted_long))
+#define mayOutrank (c == HOLDER && !isLong(1))
 #define reckons (KIND == SENTINEL || !has(only_sentinel))
 
-inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder = 0; me.fresh = 0 }
+inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder = 0; me.bystander = 0; me.fresh = 0 }
 
 inline confirm() {
 	printf("client %d takes server %d as confirmed\n", c, me.found);
 	if
-	:: (reckons || !isLong(me.found)) && c == HOLDER && (me.found != me.server || me.foundUnder != me.under) -> me.others = (has(from_end) -> VALID : me.fresh)
+	:: reckons && c == HOLDER && (me.found != me.server || me.foundUnder != me.under) -> me.others = (has(from_end) -> VALID : me.fresh)
 	:: else
 	fi;
 	if :: KIND == ADDRESS && me.found < me.server && has(led_back) -> me.shuns = LONG :: me.found > me.server -> me.shuns = 0 :: else fi;
+	if :: mayOutrank && me.found != me.server -> me.outranks = me.found == 1 && !me.bystander :: else fi;
 	me.astray = me.astray && me.found == me.server; /* a client that sees a move drops its connection */
 	me.server = me.found; me.under = me.foundUnder; me.valid = (has(from_start) -> me.fresh : VALID);
 	do :: epoch < me.under -> endEpoch() :: else -> break od;
@@ -196,7 +214,7 @@ inline learn() { knows[s]++; printf("sentinel %d learns of failover %d\n", s, kn
 #define leadsTo(i) (i == master(epoch) || epoch > 0 && (moving > 0 || CUT || n[i].mute))
 #define allLeft (client[HOLDER].server == 1 && client[RIVAL].server == 1)
 #define mayMove (epoch == 0 || moving == 0 && !n[0].replica && (allLeft || marked || !assumed(HEIR_NOTICED)))
-#define mayLag (ENDPOINT || (epoch == 0 -> !EMPTY : allLeft) || !assumed(AT_ONCE))
+#define mayLag (ENDPOINT || !EMPTY || epoch > 0 || !assumed(AT_ONCE))
 
 inline move() {
 	moving = (mayLag -> LAG - CONFIRM + 1 : 0);
@@ -217,18 +235,33 @@ inline markWrongly(i) {
 inline probe() {
 	printf("a new connection of client %d reaches server %d\n", c, s);
 	if
-	:: s != me.server && n[s].mute && me.valid > 0 ->
+	:: s != me.server && n[s].mute && wasValid(0) ->
 		if :: !has(mute_no_proof) -> find(me.server) :: !has(mute_no_heir) -> markWrongly(me.server) :: else fi
-	:: else -> find(s)
+	:: else -> find(s); me.bystander = mayOutrank && n[s].mute
 	fi
 }
 
-/* A stale seal helps only if the address leads back, so the other scopes save its states. */
+/* Marks (internal/core/sentinel/replaced.go). Unless a renewal waits for it, a mark helps only if the address leads back, so the
+ * other scopes save its states. Server 0 has no other cause for a stale seal. */
+
+#define isMarked(i) (KIND == ADDRESS && i == 0 && term[0] == 0 && has(marked_long))
+inline markOld(isOn) {
+	marked = 1;
+	if :: isOn -> printf("client %d marks the seal of server 0\n", c); term[0] = 0 :: else fi
+}
+
+inline outrank() {
+	if :: writes(0) -> markOld(has(marks_older)) :: else -> printf("client %d finds that server 0 grants no locks\n", c) fi;
+	me.outranks = 0
+}
+
 #define seesBoth (FAILOVERS > 1 && me.answers > 0 && me.found != me.server && writes(0) && writes(1))
 inline mark() {
 	if
 	:: me.server == 1 && !has(spares_newer) -> markWrongly(1)
-	:: else -> marked = 1; if :: has(marks_older) -> printf("client %d makes the seal of server 0 stale\n", c); term[0] = 0 :: else fi
+	:: me.server == 1 && has(spares_newer) && isPromoted(1) -> markOld(has(marks_ancestor))
+	:: me.server == 0 -> markOld(has(marks_older))
+	:: else
 	fi
 }
 
@@ -241,24 +274,28 @@ inline mark() {
 
 /* The lease, and its rival. */
 
-#define writes(i) (!n[i].mute && !n[i].replica && !(SETTING && STRAYS > 0 && i == STRAY))
 #define isWithinMargin(requestAge) (KIND == SENTINEL || ENDPOINT || VALID - me.valid - (requestAge) <= MARGIN || !has(within_margin))
-#define passes (me.valid > 0 && me.shuns == 0 && writes(used) && !(isRefused(used) && has(in_check)))
-#define counts(requestAge) (passes && isWithinMargin(requestAge))
+#define passes (me.shuns == 0 && writes(used) && !(isRefused(used) && has(in_check)))
+#define isConfirmed(requestAge) (KIND == SENTINEL -> wasValid(0) : wasValid(requestAge) || !has(at_send))
+#define counts(requestAge) (isConfirmed(requestAge) && passes && isWithinMargin(requestAge))
 #define sealed (term[used] > me.under)
 #define votes (sealed && my.left == 0)
 #define outlastsOld (backed >= me.others)
-#define renewsInShort (!isLong(used) && (outlastsOld || !assumed(KEY_OUTLASTS)))
-#define renews (backed > 0 && (reckons && (outlastsOld || !has(outlasts)) || renewsInShort || n[0].replica))
+#define renewsInShort (!isLong(used) && !isMarked(used) && (!me.outranks || !has(marks_first)))
+#define renews (backed > 0 && (reckons && (outlastsOld || !has(outlasts)) || renewsInShort || isLong(used) && n[0].replica))
 #define grants (c == HOLDER -> votes || renews : votes && backed > 0 && my.key == 0)
 #define usedEpoch (KIND == SENTINEL -> me.under : (used == master(epoch) -> epoch : epoch - 1))
-#define overstays (WITHOUT == none && BREAK == 0 && passes && !lasts(usedEpoch))
+#define overstays (WITHOUT == none && BREAK == 0 && wasValid(0) && passes && !lasts(usedEpoch))
 
+#define hidesMark (EMPTY && c == RIVAL && epoch == 2 && isMarked(used) && client[HOLDER].server == 0 && backed > 0)
 inline seal() {
 	printf("client %d seals server %d\n", c, used);
-	term[used] = me.under + 1; my.left = (isLong(used) -> LONG : SHORT);
+	if :: isMarked(used) && !isLong(used) && me.shuns == 0 -> me.shuns = LONG :: else fi;
+	term[used] = me.under + 1; my.left = (isLong(used) || me.shuns > 0 -> LONG : SHORT);
 	marked = marked && used != 0
 }
+
+inline sealAsThird() { printf("a third client seals server 0\n"); term[0] = 1; n[0].left = LONG; marked = 0 }
 
 inline grant(ticks) {
 	if
@@ -290,6 +327,8 @@ active [4] proctype link() {
 	:: step(me.answers == 0 && leadsTo(s) && !n[s].replica && !(isRefused(s) && !has(in_check)), probe())
 	:: step(s == 0 && me.answers > 0, confirm())
 	:: step(s == 1 && seesBoth, mark(); confirm()) /* the step above is a mark that is lost */
+	:: step(s == 0 && me.outranks, outrank())
+	:: step(s == 0 && me.outranks && !assumed(MARK_ARRIVES), printf("the spare of client %d is closed\n", c); me.outranks = 0)
 	/* With their guards, these two steps only take votes away. */
 	:: step(s == 0 && me.answers == 0 && !has(only_passed), printf("a probe of client %d fails\n", c); find(me.server))
 	:: step(s != me.server && leadsTo(s) && !has(same_process), printf("client %d dials, and reaches server %d\n", c, s); me.astray = 1)
@@ -299,8 +338,8 @@ active [4] proctype link() {
 
 active [2] proctype caller() {
 	do
-	:: step(!sealed && writes(used), seal())
-	:: step(counts(0) && grants, grant(TTL))
+	:: step(!sealed && writes(used) && !(hidesMark && assumed(MARK_SEEN)), seal())
+	:: step(counts(0) && grants && !lingers, grant(TTL))
 	:: step(maySend, send())
 	:: step(mayArrive && grants, arrive())
 	:: step(isSilent(used) && !dropped, printf("a closing check shows client %d the silent replica\n", c); me.warned = 1)
@@ -313,6 +352,7 @@ active proctype world() {
 	:: step(backed != 1, tick())
 #if KIND != SENTINEL
 	:: step(epoch < FAILOVERS && mayMove, move())
+	:: step(epoch == 2 && isMarked(0) && !assumed(MARK_SEEN), sealAsThird())
 	:: step(mayDrop, printf("server 0 drops its silent replica\n"); dropped = 1)
 	:: step(epoch == 1 && !n[0].replica, printf("server 0 becomes a replica\n"); n[0].replica = 1)
 	:: step(SETTING && epoch > 0 && !CUT && !n[0].mute, printf("server 0 refuses writes\n"); n[0].mute = 1)

@@ -18,6 +18,7 @@ var sharedChecks = []check{
 	{model: "shared", scope: "the address moves", defines: addressMoves},
 	{model: "shared", scope: "the probers have a stale name", defines: staleProbers},
 	{model: "shared", scope: "a stale name beside a promoted replica", defines: staleFailover},
+	{model: "shared", scope: "the same in a large fleet, own name right", defines: narrowed(staleFailover, "DOUBT=1 NAME_RIGHT=1")},
 	{model: "shared", scope: "the successor's clock is set back", defines: movedAndBack},
 	{model: "shared", scope: "2 probers, and the clock is set back", defines: narrowed(clockBack, "PROBERS=2 BACK=1")},
 	{model: "shared", scope: "the clock is set back by 2 ticks", defines: clockBack},
@@ -25,9 +26,8 @@ var sharedChecks = []check{
 	{model: "shared", scope: "a running server gets an older record", defines: strings.Fields("COPIES=1 RESTORES=1")},
 
 	{model: "shared", scope: "a stale name, and the usual lag", defines: narrowed(staleProbers, "LAG=2"), breaks: true},
-	{model: "shared", scope: "a stale name, and the reader's is late", defines: narrowed(staleFailover, "BREAK=NAME_RIGHT"), breaks: true},
+	{model: "shared", scope: "a stale name in a large fleet, own name late", defines: narrowed(staleFailover, "DOUBT=1"), breaks: true},
 	{model: "shared", scope: "a stale name, and a replica that was not seen", defines: narrowed(staleFailover, "BREAK=REPLICA_SEEN"), breaks: true},
-	{model: "shared", scope: "a stale name, and a replica that stays listed", defines: narrowed(staleFailover, "BREAK=REPLICA_LEAVES"), breaks: true},
 	{model: "shared", scope: "the clock jumps forward, and is set back", defines: strings.Fields("FORWARD=1 BACK=1"), breaks: true},
 	{model: "shared", scope: "an older record, and a clock that is set back", defines: strings.Fields("COPIES=1 RESTORES=1 BACK=1"), breaks: true},
 	{model: "shared", scope: "reached: a batch counts by another's probe", defines: []string{"REACH=1"}, breaks: true},
@@ -56,6 +56,8 @@ var sharedGuards = map[string][]string{
 	"own_probes":    staleProbers,
 	"own_result":    staleProbers,
 	"lost_replica":  staleFailover,
+	"short_doubt":   staleFailover,
+	"last_heard":    staleFailover,
 	"check_first":   staleFailover,
 	"stays_lost":    staleFailover,
 }

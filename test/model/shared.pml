@@ -7,7 +7,8 @@
  * that began at most CONFIRM ago has reached that process, and has passed the checks. The second is that the old master
  * gives no vote later than LAG after the move. It assumes that the address leads nobody there later than CONFIRM after the
  * move. If it does lead the probers there (STALE), the reader stays for at most OWN ticks more. With PROMOTES it stays no longer
- * than LAG even then, under the three assumptions below. The reader never forgets a missing replica.
+ * than LAG even then, if a check has shown it the replica, and the fleet is so small that DOUBT is 0. The reader never forgets a
+ * missing replica.
  *
  * Requests take any time. A late reply is the same as a client that pauses, since all dates come from requests. A prober may
  * die, and a record may be lost, at any time. Server 1 may have any older copy of the record, as a promoted replica or a
@@ -37,7 +38,9 @@ mtype = {
 	own_read,      /* a batch that was sent without a confirmation counts only by its own read */
 	own_probes,    /* a turn counts at most as of a limit after the client's own last probe */
 	own_result,    /* and only if that probe has reached the same process */
-	lost_replica,  /* once a replica is missing, the limit is one confirmation after that probe or the last check that listed it */
+	lost_replica,  /* once a replica is missing, the limit is that probe, or one confirmation after the replica if that is later */
+	short_doubt,   /* and the probe gets no such confirmation added, since the client's own name may be late */
+	last_heard,    /* and the replica counts as of when its master last heard it, not as of the last check that listed it */
 	check_first,   /* and already for the read whose closing check first shows that */
 	stays_lost     /* and also after the client's next probe, since the address may move long after the promotion */
 };
@@ -72,6 +75,12 @@ mtype = {
 #ifndef OWN
 #define OWN 1 /* the ticks between two probes of the reader; they matter only with STALE */
 #endif
+#ifndef DOUBT
+#define DOUBT 0 /* what takes the place of OWN while a replica is missing: 5 ms for each Locker */
+#endif
+#ifndef NAME_RIGHT
+#define NAME_RIGHT 0 /* 1: from the move on, the reader's own probes do not reach server 0 */
+#endif
 #ifndef PROMOTES
 #define PROMOTES 0 /* 1: server 1 is a replica of server 0, and is promoted at any time before the move */
 #endif
@@ -80,9 +89,7 @@ mtype = {
 #endif
 
 /* -DBREAK=name drops an assumption of PROMOTES. */
-#define NAME_RIGHT 1     /* from the move on, the reader's own probes do not reach server 0 */
-#define REPLICA_SEEN 2   /* a check has shown the replica to the reader */
-#define REPLICA_LEAVES 3 /* server 0 does not list the replica once it is promoted */
+#define REPLICA_SEEN 1 /* a check has shown the replica to the reader */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -117,7 +124,7 @@ bool hasFailed;  /* its last probe */
 byte ownAgo;     /* ticks since that probe; counted only with STALE */
 bool knowsReplica = PROMOTES && assumed(REPLICA_SEEN);
 bool missesReplica;
-byte listedAgo;  /* ticks since the last check that listed it */
+byte heardAgo;   /* ticks since server 0 heard it, by the last check that listed it */
 
 /* The anchor's lead is the age of its request by the reader's clock, less the age of its time. A tick leaves that as it is. */
 byte anchorSeries;
@@ -130,15 +137,15 @@ byte sentAgo;
 
 /* What is so. */
 byte proven[2];        /* by server: ticks until the last probe that has reached it and passed is too old */
-bool promoted = !assumed(REPLICA_SEEN), moved;
+bool dropped = !assumed(REPLICA_SEEN), moved;
 byte sinceMove;
 byte setBack, jumped;
 
 #define leadsTo(i) (i == 1 -> moved : sinceMove <= CONFIRM)
-#define isNameRight (PROMOTES && assumed(NAME_RIGHT))
 
-/* Behind a partition, the replica is listed until its silence would take the vote away, and is then dropped. */
-#define isListed (!promoted || !assumed(REPLICA_LEAVES) && sinceMove <= CONFIRM)
+/* A promoted replica is dropped at any time, and at the latest when its silence would take the vote away. That silence is
+ * counted from the move, which is the worst case. */
+#define isListed (!dropped)
 
 inline shiftClock(ticks) {
 	for (k : 0 .. 1) { shift(record[k].turn, ticks, backLeft); shift(record[k].confirmed, ticks, OLD) }
@@ -149,10 +156,11 @@ inline shiftClock(ticks) {
 inline tick() {
 	printf("a tick passes\n");
 	shiftClock(1);
-	ownAgo = min(ownAgo + STALE, OWN + VALID); listedAgo = min(listedAgo + knowsReplica, CONFIRM + VALID);
+	ownAgo = min(ownAgo + STALE, OWN + VALID); heardAgo = min(heardAgo + knowsReplica, CONFIRM + VALID);
 	countDown(proven[0]); countDown(proven[1]);
 	sentAgo = min(sentAgo + isSent, VALID);
-	sinceMove = min(sinceMove + moved, LAG + 1)
+	sinceMove = min(sinceMove + moved, LAG + 1);
+	dropped = dropped || PROMOTES && sinceMove > CONFIRM
 }
 
 inline stepClock(ticks) {
@@ -248,7 +256,7 @@ active [PROBERS] proctype probing() {
 /* internal/core/trust/replicas.go */
 inline checkReplica(i) {
 	if
-	:: PROMOTES && i == 0 && isListed -> knowsReplica = 1; listedAgo = 0
+	:: PROMOTES && i == 0 && isListed -> knowsReplica = 1; heardAgo = (has(last_heard) -> sinceMove : 0)
 	:: PROMOTES && i == 0 && !isListed -> missesReplica = knowsReplica
 	:: else
 	fi
@@ -259,7 +267,7 @@ inline probe(i) {
 	proven[i] = VALID;
 	server = i; hasFailed = 0; ownAgo = 0;
 	checkReplica(i);
-	if :: missesReplica && !has(stays_lost) -> knowsReplica = 0; missesReplica = 0; listedAgo = 0 :: else fi
+	if :: missesReplica && !has(stays_lost) -> knowsReplica = 0; missesReplica = 0; heardAgo = 0 :: else fi
 }
 
 inline failProbe() { printf("a probe of the reader fails\n"); hasFailed = 1; ownAgo = 0 }
@@ -273,7 +281,9 @@ inline send() { printf("the reader sends a batch with a read to server %d\n", se
 #define ageByAge (shown.confirmed + sentAgo)
 #define turnAge (!has(by_anchor) -> ageByAge : (!has(by_age) -> ageByAnchor : max(ageByAnchor, ageByAge)))
 
-#define limitAge (missesReplica && batchTo == 0 && has(lost_replica) -> min(ownAgo, listedAgo) - CONFIRM : ownAgo - OWN)
+/* recordLimit */
+#define doubtAge min(ownAgo - (has(short_doubt) -> DOUBT : CONFIRM), heardAgo - CONFIRM)
+#define limitAge (missesReplica && batchTo == 0 && has(lost_replica) -> max(doubtAge, ownAgo - OWN) : ownAgo - OWN)
 #define probeAge (STALE && has(own_probes) -> max(turnAge, limitAge) : turnAge)
 
 #define isOwnResult (server == batchTo && !hasFailed || !has(own_result))
@@ -302,7 +312,7 @@ inline answer(anchors) {
 
 active proctype reader() {
 	do
-	:: step(leadsTo(0) && !(moved && isNameRight), probe(0))
+	:: step(leadsTo(0) && !(moved && NAME_RIGHT), probe(0))
 	:: step(leadsTo(1), probe(1))
 	:: step(STALE, failProbe()) /* elsewhere it only takes confirmations away */
 	:: step(!isSent, send())
@@ -320,8 +330,8 @@ active proctype world() {
 	:: step(moved, printf("server 1 loses the record\n"); lose(1))
 	:: step(COPIES && !moved, printf("the record is copied to server 1\n"); copy(0, 1))
 	:: step(RESTORES, printf("server 0 gets that copy back\n"); copy(1, 0))
-	:: step(PROMOTES && !promoted, printf("server 1 is promoted\n"); promoted = 1)
-	:: step(MOVES && !moved && (promoted || !PROMOTES), move())
+	:: step(PROMOTES && isListed, printf("server 0 drops its replica\n"); dropped = 1)
+	:: step(MOVES && !moved, move())
 	:: step(!has(per_address), printf("a client of a fixed address confirms server 0\n"); confirmOtherwise())
 	od
 }
