@@ -2,6 +2,7 @@ package guards_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -164,6 +165,29 @@ func scenarioRenewalOnCopy(t *testing.T) (violation string) {
 		time.Sleep(ttl + ttl/2)
 		_, err = p.B.TryAcquire(t.Context(), "x")
 		violation = violationIf(err == nil && held.Err() == nil, "two holders, one on a copy and one on the original")
+	})
+	return violation
+}
+
+// scenarioRenewalOnBystander: the holder loses its connection, and finds a copy that refuses writes for a moment. The original runs on.
+func scenarioRenewalOnBystander(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t)
+		held, err := p.A.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+
+		p.Heir.Restore(p.Old.Snapshot())
+		p.Heir.MinReplicas(false)
+		p.One.Lead(p.Heir)
+		p.Old.Reset()
+		time.Sleep(trust.ConfirmationTTL + 200*time.Millisecond)
+		require.Error(t, held.Extend(t.Context(), locktest.DefaultTTL))
+
+		p.Heir.MinReplicas(true)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		violation = violationIf(held.Extend(ctx, locktest.DefaultTTL) == nil, "a renewal counted on the copy, although nobody has asked the original")
 	})
 	return violation
 }

@@ -97,6 +97,7 @@ var mutantCases = []mutantCase{
 	{m: "FailedProbe", hazard: "H12", name: "a probe that fails confirms the server", scenario: scenarioUnreachableHeir},
 	{m: "NoSlack", hazard: "H12", name: "a probe lasts for longer than the margin of the short quarantine", scenario: scenarioMoveToEmptyServer},
 	{m: "RenewsOnCopy", hazard: "H12", name: "a renewal counts on a copy while the original may grant the lock", scenario: scenarioRenewalOnCopy},
+	{m: "RenewsOnBystander", hazard: "H12", name: "a renewal counts on a copy that was followed while it refused writes", scenario: scenarioRenewalOnBystander},
 	{m: "LedBack", hazard: "H11", name: "an old master keeps its seal when a probe leads back to it", scenario: scenarioNewcomerOnAncestor},
 	{m: "MarkedIsShort", hazard: "H12", name: "a replaced master gets the short quarantine when the address leads back", scenario: scenarioMarkedServer},
 	{m: "NewerMarked", hazard: "H11", name: "a client with a stale name makes the seal of the right server stale", scenario: scenarioStaleHostMarks},

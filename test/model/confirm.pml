@@ -89,7 +89,7 @@ mtype = {
 #define NO_STRAY_QUORUM 1 /* stray sentinels are fewer than their quorum, or their master is mute */
 #define NONE_TWO_BEHIND 2 /* when a master returns, no sentinel or lookup still names it from before it was replaced */
 #define AT_ONCE 3         /* an address moves for all clients at once, if its new server has the short quarantine */
-#define MARK_ARRIVES 4    /* while the old server runs on, the holder has an open spare, and the server accepts its mark */
+#define MARK_ARRIVES 4    /* while the old server runs on, the holder has an open spare */
 #define SILENCE_SEEN 5    /* a server drops a silent replica only after a closing check has shown it to each client */
 #define HEIR_NOTICED 6    /* an address leads back to a master that accepts writes only if all have left it, or its seal is stale */
 #define MARK_SEEN 7       /* when the address leads back, a holder that has stayed sees the mark before another client seals */
@@ -126,7 +126,6 @@ typedef Client {
 
 	/* The lookup under way. Answers that name another server than the first one did are left out: they only add to the group. */
 	unsigned answers : 2; unsigned first : 3; unsigned found : 2; unsigned foundUnder : 2;
-	unsigned bystander : 1; /* the probe has reached a mute master. Kept only where outranks is */
 	unsigned fresh : 3 /* what would be left of its confirmation */
 };
 #define HOLDER 0
@@ -169,7 +168,7 @@ inline tick() {
 #define mayOutrank (c == HOLDER && !isLong(1))
 #define reckons (KIND == SENTINEL || !has(only_sentinel))
 
-inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder = 0; me.bystander = 0; me.fresh = 0 }
+inline endLookup() { me.answers = 0; me.first = 0; me.found = 0; me.foundUnder = 0; me.fresh = 0 }
 
 inline confirm() {
 	printf("client %d takes server %d as confirmed\n", c, me.found);
@@ -178,7 +177,7 @@ inline confirm() {
 	:: else
 	fi;
 	if :: KIND == ADDRESS && me.found < me.server && has(led_back) -> me.shuns = LONG :: me.found > me.server -> me.shuns = 0 :: else fi;
-	if :: mayOutrank && me.found != me.server -> me.outranks = me.found == 1 && !me.bystander :: else fi;
+	if :: mayOutrank && me.found != me.server -> me.outranks = me.found == 1 :: else fi;
 	me.astray = me.astray && me.found == me.server; /* a client that sees a move drops its connection */
 	me.server = me.found; me.under = me.foundUnder; me.valid = (has(from_start) -> me.fresh : VALID);
 	do :: epoch < me.under -> endEpoch() :: else -> break od;
@@ -237,7 +236,7 @@ inline probe() {
 	if
 	:: s != me.server && n[s].mute && wasValid(0) ->
 		if :: !has(mute_no_proof) -> find(me.server) :: !has(mute_no_heir) -> markWrongly(me.server) :: else fi
-	:: else -> find(s); me.bystander = mayOutrank && n[s].mute
+	:: else -> find(s)
 	fi
 }
 

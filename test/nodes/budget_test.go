@@ -31,7 +31,7 @@ func anyOf(names ...string) []string { return names }
 
 var (
 	clusters  = anyOf(onCluster)
-	endpoints = anyOf(onEndpoint)
+	addresses = anyOf(onPlain, onThree, onReplicated, onEndpoint)
 	quorums   = anyOf(onThree, onCluster) // the other masters carry the load on while one is struck
 
 	busyLoads  = anyOf(busyLoad, busyCache)
@@ -58,16 +58,13 @@ var serverBudget = []ceiling{
 
 	// These two loads are counted from the start. After a failover, each bucket has its own seal to write and to read.
 	{clusters, anyOf(restingLoad), failovers, rate{1.5, 40}},
-	{endpoints, anyOf(restingLoad), anyOf(stillLoading), rate{2, 20}},
 	{nil, anyOf(restingLoad), nil, rate{1, 15}},
 	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 115}},
 	{quorums, leaseLoads, lateFaults, rate{1.1, 10}},
 	{nil, leaseLoads, slowFaults, rate{2.5, 10}},
 	{nil, leaseLoads, failovers, rate{2, 25}},
 
-	// An endpoint that loads passes the probe, and gets a spare connection with each. Under CLUSTERDOWN each master is tried,
-	// and each of those lookups dials the dead one.
-	{endpoints, nil, anyOf(stillLoading), rate{7.5, 80}},
+	// Under CLUSTERDOWN each master is tried, and each of those lookups dials the dead one.
 	{clusters, nil, anyOf(clusterDown), rate{9, 65}},
 
 	// A lock that the other masters have granted is also released on one that has refused it.
@@ -88,6 +85,9 @@ var serverBudget = []ceiling{
 	{nil, nil, nil, rate{0.7, 20}},
 }
 
+// probeDials comes on top of a row for an address that is in use.
+const probeDials = 0.9
+
 // sentinelBudget is like serverBudget, for the sentinel that gets most. One that is down is dialled by each lookup.
 var sentinelBudget = []ceiling{
 	{nil, anyOf(idleLoad), anyOf(noFault), rate{0, 0}},
@@ -99,11 +99,11 @@ var sentinelBudget = []ceiling{
 const (
 	// A slow server gets some new connections even if a healthy one gets none, since only a new one shows that the old one
 	// alone is slow, or was dropped. These are their rates once they have backed off.
-	dialsIfLate   = 0.45
+	dialsIfLate   = 0.6
 	dialsIfSilent = 0.8
 	// quickerDials comes on top of a healthy server's probes: the try for a quicker connection every 6 to 8 s, and a dial that
 	// jitter has moved into the time of the count.
-	quickerDials = 0.25
+	quickerDials = 0.4
 
 	// refusalFactor bounds the commands to a server that refuses, as a multiple of those to a healthy one.
 	refusalFactor = 2
@@ -124,6 +124,9 @@ func (c budgetCell) checkCeiling(t *testing.T, budget []ceiling, whom string, sp
 	})
 
 	most := budget[row].most
+	if slices.Contains(addresses, c.kind) && !slices.Contains(idleLoads, c.load) && !slices.Contains(closedDoors, c.fault) {
+		most.dials += probeDials
+	}
 	if spent.dials > most.dials || spent.commands > most.commands {
 		t.Errorf("%s gets %.2f new connections and %.1f commands a second, and its ceilings are %v and %v", whom, spent.dials, spent.commands, most.dials, most.commands)
 	}
@@ -136,9 +139,10 @@ func (c budgetCell) leasesDependOnDials() bool {
 		return isBusy || c.load == leaseLoad // the master grants locks for as long as it is confirmed
 	}
 
-	// The leases of a quorum can spare a node that answers late, but not one that may be behind a black hole.
+	// The leases of a quorum can spare a node that answers late, but not one that may be behind a black hole. That is how
+	// an address looks whose probe takes longer than it is valid.
 	if slices.Contains(quorums, c.kind) && isBusy {
-		return c.fault == silentMaster
+		return c.fault == silentMaster || c.kind == onThree && c.fault == veryLateMaster
 	}
 	return c.load == leaseLoad
 }

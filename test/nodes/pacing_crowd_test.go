@@ -191,7 +191,7 @@ func TestCrowd_TheFirstLockAfterAnOutage(t *testing.T) {
 			t.Run(fmt.Sprint(length, " ", name), func(t *testing.T) {
 				t.Parallel()
 				eachBlackout(t, func(t *testing.T, d farDeployment, b blackout) {
-					d.each(showCrowd)
+					d.each(func(m *memnode.Node) { m.ShowLockers(hedge.CrowdSize * 5) }) // a larger crowd takes longer to dial
 					longest := slices.Max(timesToLock(t, d, b, length, holdsLease))
 					t.Log("the first lock after", longest)
 					require.LessOrEqual(t, longest, afterABackoff)
@@ -306,6 +306,7 @@ func (c crowdCell) play(t *testing.T) spending {
 		for range c.clients {
 			s.master.Mem.NewSession()
 		}
+		s.master.Mem.ShowLockers(c.clients)
 	}}
 	return playCell(t, crowded, load, budgetFault{strike: func(s *budgetStage) {
 		fault.strike(s)

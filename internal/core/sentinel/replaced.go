@@ -38,7 +38,7 @@ func (a *Address) outrank(old trust.Outranked) {
 		} else {
 			var r *backend.Reply
 			r, err = identify(ctx, conn, timeout)
-			runsOn = err == nil && isMaster(r, old.ID)
+			runsOn = err == nil && (!r.HasFacts() || isMaster(r, old.ID)) // one that is busy with a script shows nothing
 		}
 
 		if !runsOn && !diag.IsTimeout(err) { // a silent server may still answer other clients

@@ -75,6 +75,13 @@ func (n *State) EndOutranking(id string) {
 	}
 }
 
+// hasRival reports whether the server before the confirmed one may still grant locks. A bystander outranks it only at the probe
+// that finds it accepting writes.
+func (n *State) hasRival() bool {
+	isAtBystander := n.confirmed.Replaces(n.address.granting) //mutant:RenewsOnBystander false
+	return n.address.rival != "" || isAtBystander
+}
+
 // learnDestination records this client's own new connection.
 func (n *State) learnDestination(c Confirmation, now clock.Instant) {
 	n.learnProbe(c.ID, c.AsOf)

@@ -120,7 +120,7 @@ func (n *State) judgeExtend(v *Verdict, a *Answer, now clock.Instant) {
 		a.Code = backend.Error
 	case n.mayHaveReplaced() && !stopped && !n.haveOldMastersSteppedDown():
 		n.awaitOldMaster(a, now)
-	case !n.mayHaveReplaced() && n.address.rival != "": //mutant:RenewsOnCopy false
+	case !n.mayHaveReplaced() && n.hasRival(): //mutant:RenewsOnCopy false
 		a.Err = vote.ErrOldMaster
 	}
 }

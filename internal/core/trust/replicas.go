@@ -14,7 +14,7 @@ import (
 // failover is a replica that has stopped answering its master (hazard H12).
 
 // MaxSilence is how long a replica may be silent before its master loses its vote. The server measures that, so our round-trip
-// time does not matter. With the time for a reply, ConfirmationTTL, it must not exceed DeposedFor.
+// time does not matter. A lease counts from its request, which is before the check, so that the reply may take any time.
 const MaxSilence = 5 * time.Second
 
 // replTimeout is Redis's default repl-timeout. A master lists a silent replica for this long, unless the replica's output
