@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // This file plays the rows of the table "What an outage costs" on in-memory servers, in virtual time.
@@ -57,6 +58,13 @@ var outagePlays = map[string][]outagePlay{
 	"managed primary: planned failover":             {handOver, handOverAndStop},
 }
 
+// outageCompanies give a server the other clients beside which each row must hold.
+var outageCompanies = map[string]func(*memnode.Node){
+	"alone":                   func(*memnode.Node) {},
+	"beside idle connections": func(n *memnode.Node) { n.ShowClients(redistest.IdlePools.Idle) },
+	"in a crowd":              func(n *memnode.Node) { n.ShowLockers(redistest.Crowd.Lockers) },
+}
+
 func TestTheOutageTableHasTheQuarantinesOfTheCode(t *testing.T) {
 	rows, _ := outageTable(t)
 	require.ElementsMatch(t, slices.Collect(maps.Keys(outagePlays)), slices.Collect(maps.Keys(rows)),
@@ -64,15 +72,21 @@ func TestTheOutageTableHasTheQuarantinesOfTheCode(t *testing.T) {
 
 	for name, row := range rows {
 		t.Run(name, func(t *testing.T) {
-			var lengths []time.Duration
-			for _, play := range outagePlays[name] {
-				lengths = append(lengths, measureQuarantine(t, row.topology, play))
-			}
-
 			figure, isBound := strings.CutPrefix(row.quarantine, "up to ")
 			stated := secondsIn(t, figure, `^(\d+) s$`)
-			require.Equal(t, stated, slices.Max(lengths), "the longest of the quarantines %v", lengths)
-			require.Equal(t, slices.Min(lengths) < stated, isBound, `"up to" is for quarantines that differ, and these are %v`, lengths)
+
+			for company, join := range outageCompanies {
+				var lengths []time.Duration
+				for _, play := range outagePlays[name] {
+					lengths = append(lengths, measureQuarantine(t, row.topology, func(t *testing.T, s outageStage, locker *redlock.Locker) {
+						s.eachServer(join)
+						play(t, s, locker)
+					}))
+				}
+
+				require.Equal(t, stated, slices.Max(lengths), "%s, the longest of the quarantines %v", company, lengths)
+				require.Equal(t, slices.Min(lengths) < stated, isBound, `"up to" is for quarantines that differ, and %s these are %v`, company, lengths)
+			}
 		})
 	}
 }
@@ -279,7 +293,7 @@ func stageCluster() outageStage {
 func stageEndpoint() outageStage {
 	servers := locktest.MemNodes(2)
 	address := locktest.AddressOf(servers[0])
-	endpoint := &sentinel.Group{Name: address.Node(), Addrs: []string{address.Node()}, Endpoint: address}
+	endpoint := sentinel.Endpoint{Dialer: address}
 
 	return outageStage{
 		nodes:         []redlock.Node{redlock.NodeOver(endpoint)},
@@ -321,6 +335,15 @@ func flushEarly(t *testing.T, s outageStage, locker *redlock.Locker) {
 	require.NoError(t, locker.Init(t.Context()))
 	synctest.Wait()
 	s.flushAll()
+}
+
+func (s outageStage) eachServer(do func(*memnode.Node)) {
+	for _, server := range s.masters {
+		do(server)
+	}
+	if s.replica != nil {
+		do(s.replica)
+	}
 }
 
 func (s outageStage) flushAll() {

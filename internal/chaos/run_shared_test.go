@@ -2,23 +2,22 @@ package chaos
 
 import (
 	"context"
-	"io"
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -84,20 +83,18 @@ func awaitSharing(ctx context.Context, t *testing.T, r *run) (runID string) {
 	return runID
 }
 
-// crowdServers keeps trust.ShareFrom idle connections to each server of the run's node. A client counts the connections only
-// when it connects, so the replicas need theirs before they are promoted.
+// crowdServers gives each server of the run's node a crowd. A client reads the number of connections when it connects, so the
+// replicas need theirs before they are promoted.
 func crowdServers(ctx context.Context, t *testing.T, r *run) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var idling sync.WaitGroup
+	var leaves []func()
 	for _, addr := range serversOf(ctx, t, r) {
-		for range trust.ShareFrom {
-			idling.Go(func() { stayConnected(ctx, addr) })
-		}
+		leaves = append(leaves, redistest.Crowd.JoinAt(t, redis.Options{Addr: addr}))
 	}
 
 	return func() {
-		cancel()
-		idling.Wait()
+		for _, leave := range leaves {
+			leave()
+		}
 	}
 }
 
@@ -124,19 +121,4 @@ func serversOf(ctx context.Context, t *testing.T, r *run) []string {
 		addrs = append(addrs, net.JoinHostPort(ip, config["port"]))
 	}
 	return addrs
-}
-
-// stayConnected keeps an idle connection to addr until ctx ends. A sentinel closes it when it changes the server's role.
-func stayConnected(ctx context.Context, addr string) {
-	for ; ctx.Err() == nil; _ = runclock.Sleep(ctx, 20*time.Millisecond) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		if err != nil {
-			continue
-		}
-
-		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-		_, _ = io.Copy(io.Discard, conn)
-		stop()
-		_ = conn.Close()
-	}
 }

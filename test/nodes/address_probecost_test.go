@@ -15,6 +15,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
@@ -77,7 +79,7 @@ func (c probedServer) start(t *testing.T) (*redisproc.Server, string, *tls.Confi
 
 // measure lets each Locker acquire and release a lock of its own once a second.
 func (c probedServer) measure(t *testing.T, replicas int) {
-	const ramp, window = 6 * time.Second, 15 * time.Second // the window is one period of the slow probe
+	const ramp, window = 6 * time.Second, 15 * time.Second
 	server, addr, secure := c.start(t)
 	admin := redistest.Admin(t, server).WithTimeout(redisproc.Patience) // an overloaded server is a result, too
 	require.NoError(t, admin.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
@@ -85,6 +87,11 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		locktest.MakeReplica(t, redistest.Admin(t, r), server)
 	}
 
+	// Without them the first Lockers would find few connections, and stay uncounted for a minute.
+	pools := redistest.Others{Idle: redistest.Crowd.Idle}
+	pools.Join(t, server)
+
+	var lockers []*redlock.Locker
 	var granted, failed, resumed atomic.Int64
 	var callers sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
@@ -107,6 +114,7 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		if i == 0 {
 			require.NoError(t, l.Init(ctx))
 		}
+		lockers = append(lockers, l)
 		callers.Go(func() {
 			defer l.Close()
 			time.Sleep(ramp * time.Duration(i) / time.Duration(*probingLockers))
@@ -129,14 +137,16 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		return now
 	}
 
-	time.Sleep(ramp + 2*time.Second)
+	time.Sleep(ramp + backend.CountPeriod) // all have counted one another
 	before := read()
 	time.Sleep(window)
 	after := read()
 
+	crowded := len(slices.DeleteFunc(lockers, func(l *redlock.Locker) bool { return !isCrowded(l) }))
 	rate := func(field string) float64 {
 		return 1e6 * (after[field] - before[field]) / (after["server_time_usec"] - before["server_time_usec"])
 	}
-	t.Logf("%s: %.1f %% of a core, %.0f connections/s (%.0f resumed), %.0f open, %.0f locks/s, %.1f failures/s", t.Name(),
-		100*(rate("used_cpu_sys")+rate("used_cpu_user")), rate("total_connections_received"), rate("resumed"), after["connected_clients"], rate("granted"), rate("failed"))
+	t.Logf("%s: %.1f %% of a core, %.0f connections/s (%.0f resumed), %.0f open, %.0f locks/s, %.1f failures/s, %d Lockers share", t.Name(),
+		100*(rate("used_cpu_sys")+rate("used_cpu_user")), rate("total_connections_received"), rate("resumed"), after["connected_clients"]-float64(pools.Idle),
+		rate("granted"), rate("failed"), crowded)
 }

@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/locate"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/pods"
@@ -38,7 +40,7 @@ func (s *addressStage) watchBothClients() {
 	s.startRival()
 	watched := time.After(tableWatch)
 
-	if s.warning != "" {
+	if s.warning != "" && s.probesNamesOften() {
 		hasWarned := func() bool { return strings.Contains(s.old.Said(), s.warning) && s.old.otherServers.Load() > 0 }
 		assert.Eventually(s.t, hasWarned, noticeWithin, loadStep, "the old client must log %q, and report OtherServers", s.warning)
 	}
@@ -72,18 +74,28 @@ func (s *addressStage) requireRecovery(d *pods.Deployment) {
 	}
 	s.requireSameServers(s.old, fresh, "last", time.Now().Add(recoverWithin))
 
-	// A client of an undeclared address does not probe a new server that had no replica when it connected.
-	if s.shares && s.kind == endpointKind {
-		s.requireSharing(s.old)
+	if s.company == inCrowd {
+		requireCrowd(s.t, s.old.Locker)
 	}
 }
 
-// requireSharing waits until another client's probe confirms the server for c.
-func (s *addressStage) requireSharing(c *addressClient) {
-	const poll = 5 * time.Millisecond // a client that gets a turn with its read soon has a newer probe of its own
-	isSharing := func() bool { return locktest.ConfirmedByRecord(c.Locker) != "" }
-	require.Eventually(s.t, isSharing, tablePatience, poll, "no record has confirmed the server for the %s", c.name)
+// requireAbandonment waits until the old client stops voting, because all its names lead to another deployment.
+func (s *addressStage) requireAbandonment() {
+	if !s.probesNamesOften() {
+		return
+	}
+
+	hasStopped := func() bool {
+		err := s.old.callFree(s.t.Context())
+		return errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "lead to another deployment")
+	}
+	require.Eventually(s.t, hasStopped, locate.LeaveInDoubtAfter+noticeWithin, loadStep, "the old client goes on voting")
+	s.assertOverlapsEnd()
 }
+
+// probesNamesOften reports whether the old client sees within noticeWithin where its names lead. In a crowd, the turn of a
+// Cluster's or a Sentinel group's client comes only after minutes.
+func (s *addressStage) probesNamesOften() bool { return s.company != inCrowd }
 
 // lockOfEachBucket returns names that together use every bucket of a Cluster. On the other kinds all names are alike.
 func (s *addressStage) lockOfEachBucket() (locks []string) {
@@ -147,13 +159,20 @@ func (s *addressStage) overlapAfter(since time.Time) time.Duration {
 
 // assertOneHolder judges the whole cell. In an open one, the overlaps must only come to an end.
 func (s *addressStage) assertOneHolder() {
-	var since time.Time
-	if s.open != "" {
-		time.Sleep(tableTail) // a lease from the old servers may still be valid
-		since = time.Now()
-		time.Sleep(4 * loadStep) // the holders record that they go on
-		s.t.Logf("overlap %.1f s in an open cell: %s", s.overlapAfter(time.Time{}).Seconds(), s.open)
+	if s.open == "" {
+		assert.Zero(s.t, s.overlapAfter(time.Time{}), "two holders")
+		return
 	}
+
+	s.assertOverlapsEnd()
+	s.t.Logf("overlap %.1f s in an open cell: %s", s.overlapAfter(time.Time{}).Seconds(), s.open)
+}
+
+// assertOverlapsEnd requires one holder once the present leases have ended.
+func (s *addressStage) assertOverlapsEnd() {
+	time.Sleep(tableTail) // a lease from the old servers may still be valid
+	since := time.Now()
+	time.Sleep(4 * loadStep) // the holders record that they go on
 	assert.Zero(s.t, s.overlapAfter(since), "two holders")
 }
 

@@ -62,7 +62,7 @@ func (c *addressClient) repeat(t *testing.T, call func(context.Context) error) {
 	ctx := t.Context()
 	working.Go(func() {
 		// At one even pace the clients can settle into an order in which each read of the probe record gets a turn.
-		// Nobody then relies on another's probe, and requireSharing would wait in vain.
+		// Nobody then relies on another's probe, and requireCrowd would wait in vain.
 		for ; ctx.Err() == nil; time.Sleep(loadStep/2 + rand.N(loadStep)) {
 			if err := call(ctx); err != nil && !errors.Is(err, redlock.ErrHeld) {
 				c.lastFailure.Store(&err)

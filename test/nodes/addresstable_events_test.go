@@ -229,6 +229,9 @@ func moveNameToNewDeployment(s *addressStage) {
 
 	s.pointServiceAt(next)
 	s.watchBothClients()
+	if s.kind.learnsAddresses() {
+		s.requireAbandonment()
+	}
 
 	ours.Stop()
 	s.requireRecovery(next)
@@ -258,7 +261,7 @@ func moveNameWhileCallsFail(s *addressStage) {
 	s.awaitLastingFailure()
 
 	s.pointServiceAt(next)
-	if s.kind.learnsAddresses() { // such a client only warns while its deployment answers
+	if s.kind.learnsAddresses() { // such a client does not follow while its deployment answers
 		s.watchBothClients()
 		ours.Stop()
 	}

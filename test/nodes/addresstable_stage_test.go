@@ -1,7 +1,6 @@
 package nodes_test
 
 import (
-	"fmt"
 	"net"
 	"net/url"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/pods"
 )
 
@@ -21,7 +19,7 @@ type nodeKind string
 
 const (
 	plainKind      nodeKind = "plain"
-	replicatedKind nodeKind = "plain with a replica" // an endpoint's servers, at an address that is not declared
+	replicatedKind nodeKind = "plain with a replica" // an endpoint's servers, listed as host:port
 	endpointKind   nodeKind = "Endpoint"
 	sentinelKind   nodeKind = "Sentinel"
 	clusterKind    nodeKind = "Cluster"
@@ -45,21 +43,20 @@ var (
 type addressStage struct {
 	*pods.Network
 	addressCell
-	t *testing.T
+	t       *testing.T
+	company company
 
 	hosts      []string       // the configured names
 	old, rival *addressClient // started before and after the event
 	seen       *tenures
 }
 
-func newAddressStage(t *testing.T, cell addressCell, transport cellTransport) *addressStage {
-	s := &addressStage{Network: pods.NewNetwork(t), addressCell: cell, t: t, seen: &tenures{all: map[tenureID]tenure{}}}
+func newAddressStage(t *testing.T, cell addressCell, transport cellTransport, with company) *addressStage {
+	s := &addressStage{Network: pods.NewNetwork(t), addressCell: cell, t: t, company: with, seen: &tenures{all: map[tenureID]tenure{}}}
 	if transport == withTLS {
 		s.UseTLS()
 	}
-	if cell.shares {
-		s.IdleConnections = trust.ShareFrom
-	}
+	s.Others = with.Others
 	return s
 }
 
@@ -147,18 +144,11 @@ func (s *addressStage) startOldClient(hosts []string) {
 	s.old.startLoad(s.t, s.seen)
 	s.seen.await(s.t, s.old.name, tableLocks, time.Time{})
 
-	if s.shares {
-		s.startBystanders()
-		s.requireSharing(s.old)
-	}
-}
-
-// startBystanders starts clients that acquire only free locks. Their probes could keep the old client with an old server.
-func (s *addressStage) startBystanders() {
-	const count = 6
-	for i := range count {
-		c := newAddressClient(s.t, fmt.Sprint("bystander ", i), s.nodesAt(s.hosts))
-		c.repeat(s.t, c.callFree)
+	if s.company == inCrowd {
+		if !s.kind.learnsAddresses() {
+			startBystanders(s.t, func() []redlock.Node { return s.nodesAt(hosts) })
+		}
+		requireCrowd(s.t, s.old.Locker)
 	}
 }
 

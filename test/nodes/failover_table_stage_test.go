@@ -1,12 +1,14 @@
 package nodes_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/cluster"
@@ -35,7 +37,20 @@ const (
 // tableStage is a running deployment.
 type tableStage struct {
 	url, holderURL string
-	strike         func() // plays the event, and returns when the new master is in place
+	strike         func()              // plays the event, and returns when the new master is in place
+	masters        []*redisproc.Server // all that are or may become one
+}
+
+// startCrowd starts clients at each URL, and waits until they act as a crowd. A process that starts later joins it with its first count.
+func (s tableStage) startCrowd(t *testing.T) {
+	for _, url := range slices.Compact([]string{s.url, s.holderURL}) {
+		bystander := startBystanders(t, func() []redlock.Node {
+			nodes, err := redlock.ParseNodes(url)
+			require.NoError(t, err)
+			return nodes
+		})
+		requireCrowd(t, bystander.Locker)
+	}
 }
 
 var tableStages = map[string]func(*testing.T, tableEvent) tableStage{
@@ -120,7 +135,7 @@ func stageAddress(t *testing.T, event tableEvent, scheme string) tableStage {
 		}
 		tellServer(t, next, "replicaof no one")
 		tellServer(t, servers[2], "replicaof "+hostAndPort(next.Addr()))
-	}}
+	}, []*redisproc.Server{old, next}}
 }
 
 // stageSentinel is a master with two replicas and three sentinels.
@@ -169,7 +184,7 @@ func stageSentinel(t *testing.T, event tableEvent) tableStage {
 			named, err := g.Named(t.Context(), 0)
 			return err == nil && named != g.Master.Known()
 		}, tablePatience, 200*time.Millisecond, "the sentinels name no other master")
-	}}
+	}, append([]*redisproc.Server{g.Master}, g.Replicas...)}
 }
 
 // stageCluster is three masters with a replica each.
@@ -211,5 +226,5 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 		}
 
 		awaitReplication(t, c.Replicas[0][0], "role:master", 1)
-	}}
+	}, append([]*redisproc.Server{c.Replicas[0][0]}, c.Masters...)}
 }

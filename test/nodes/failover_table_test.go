@@ -36,7 +36,6 @@ const (
 type tableRow struct {
 	client string // a key of tableStages
 	event  tableEvent
-	open   bool // documented to allow two holders
 }
 
 var failoverRows = []tableRow{
@@ -44,10 +43,10 @@ var failoverRows = []tableRow{
 	{client: "NewClient", event: onPlanned},
 	{client: "NewClient", event: onPartition},
 	{client: "NewClient", event: onRunsOn},
-	{client: "NewClient", event: onCutOff, open: true},
+	{client: "NewClient", event: onCutOff},
 	{client: "NewClient", event: onCutOffGuarded},
-	{client: "NewClient", event: onEmpty, open: true},
-	{client: "NewClient", event: onEmptyFromLone, open: true},
+	{client: "NewClient", event: onEmpty},
+	{client: "NewClient", event: onEmptyFromLone},
 	{client: "Endpoint", event: onCrash},
 	{client: "Endpoint", event: onPlanned},
 	{client: "Endpoint", event: onPartition},
@@ -79,14 +78,13 @@ var rowsBeside = []tableRow{
 	{client: "Endpoint", event: onRunsOn},
 }
 
-// Through each event of failoverRows, a lock has one holder at a time unless the row is open, and locks are granted in the
-// end.
+// Through each event of failoverRows, and in each company, a lock has one holder at a time, and locks are granted in the end.
 func TestFailoverTable(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	present := buildPresent(t, "testdata/service")
 	t.Parallel()
-	startRows(t, failoverRows, map[string]string{"present": present}).Wait()
+	startRows(t, failoverRows, companies, map[string]string{"present": present}).Wait()
 }
 
 // The claims of TestFailoverTable also hold for the rows of rowsBeside, in which processes of the previous release take part.
@@ -97,7 +95,7 @@ func TestFailoversBesideReleases(t *testing.T) {
 	// Both are built before any row plays, which the compiler would starve.
 	programs := map[string]string{"present": buildPresent(t, "testdata/service"), "released": releases.Program(t, "testdata/service")}
 	t.Parallel()
-	startRows(t, rowsBeside, programs).Wait()
+	startRows(t, rowsBeside, []company{alone}, programs).Wait()
 }
 
 // tablePlaces bounds the rows that play at once. They mostly wait, so it is more than t.Parallel allows; but all of them
@@ -106,11 +104,19 @@ var tablePlaces = make(chan struct{}, 12)
 
 // startRows starts the rows side by side, and returns when the last has a place.
 // programs has a program for each version.
-func startRows(t *testing.T, rows []tableRow, programs map[string]string) *sync.WaitGroup {
+func startRows(t *testing.T, rows []tableRow, in []company, programs map[string]string) *sync.WaitGroup {
 	playing := new(sync.WaitGroup)
-	for _, row := range rows {
-		// Each version has processes of its own. If they starve each other, none gets an answer within its node timeout.
-		startInPlaces(t, playing, len(programs), row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
+	for _, with := range in {
+		// Each version has processes of its own, and a crowd its bystanders. If they starve each other, none gets an answer
+		// within its node timeout.
+		places := len(programs)
+		if with == inCrowd {
+			places++
+		}
+
+		for _, row := range rows {
+			startInPlaces(t, playing, places, row.client+with.suffix+"/"+string(row.event), func(t *testing.T) { row.play(t, with, programs) })
+		}
 	}
 	return playing
 }
@@ -138,11 +144,16 @@ func startInPlaces(t *testing.T, playing *sync.WaitGroup, n int, name string, pl
 }
 
 // play gives each version a holder, and on either side of the event a rival for all locks and a caller of free ones.
-func (r tableRow) play(t *testing.T, programs map[string]string) {
+func (r tableRow) play(t *testing.T, with company, programs map[string]string) {
 	stage, seen := tableStages[r.client](t, r.event), &tenures{all: map[tenureID]tenure{}}
+	with.Join(t, stage.masters...)
 	if out, err := exec.CommandContext(t.Context(), programs["present"], stage.url, "init").CombinedOutput(); err != nil {
 		t.Logf("init failed, so the holders wait for a quarantine: %s", out)
 	}
+	if with == inCrowd {
+		stage.startCrowd(t)
+	}
+
 	versions, locks := slices.Sorted(maps.Keys(programs)), []string{}
 	for _, v := range versions {
 		for i := range tableLocks {
@@ -177,9 +188,7 @@ func (r tableRow) play(t *testing.T, programs map[string]string) {
 		lost := slices.DeleteFunc(seen.of(v + " holder")[:tableLocks], func(h tenure) bool { return !h.lost })
 		t.Logf("%s, %s: overlap %.1f s (to the end: %t), %d of %d leases lost, %.1f s without a grant, new master after %.1f s",
 			t.Name(), v, overlap.Seconds(), lasts, len(lost), tableLocks, longestGap(seen.of(v+" caller"), struck).Seconds(), took.Seconds())
-		if !r.open {
-			assert.Zero(t, overlap, "two holders")
-		}
+		assert.Zero(t, overlap, "two holders")
 	}
 }
 

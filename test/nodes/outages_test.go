@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -69,6 +71,19 @@ var outageStages = map[string]func(t *testing.T) outageStage{
 			address.MoveTo(servers[1].Addr())
 		}}
 	},
+}
+
+var listedReplica = regexp.MustCompile(`ip=(.+),port=(\d+)`)
+
+// addOthers lets other clients join the master and its replicas.
+func (s outageStage) addOthers(t *testing.T, others redistest.Others) {
+	others.Join(t, s.master)
+
+	replication, err := redistest.Admin(t, s.master).Info(t.Context(), "replication").Result()
+	require.NoError(t, err)
+	for _, replica := range listedReplica.FindAllStringSubmatch(replication, -1) {
+		others.JoinAt(t, redis.Options{Addr: net.JoinHostPort(replica[1], replica[2])})
+	}
 }
 
 func (s outageStage) strike(t *testing.T, event string) {
@@ -165,21 +180,25 @@ func (s *trier) String() string {
 }
 
 // Through a first start, a restart, a kill or a stall of the master, no lock has two holders, and no acquire that waits
-// fails. With -v the test prints what each outage cost.
+// fails, in any company. With -v the test prints what each outage cost.
 func TestOutagesOfOneRedis(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	var plays sync.WaitGroup // and not parallel tests, of which only one for each core would run
-	for name, start := range outageStages {
-		for _, event := range outageEvents {
-			plays.Go(func() { t.Run(name+"/"+event, func(t *testing.T) { playOutage(t, start(t), event) }) })
-			time.Sleep(time.Second)
+	for _, with := range companies {
+		for name, start := range outageStages {
+			for _, event := range outageEvents {
+				plays.Go(func() { t.Run(name+with.suffix+"/"+event, func(t *testing.T) { playOutage(t, start(t), event, with) }) })
+				time.Sleep(time.Second)
+			}
 		}
+		plays.Wait() // with the race detector, all companies at once would starve this process
 	}
-	plays.Wait()
 }
 
-func playOutage(t *testing.T, stage outageStage, event string) {
+func playOutage(t *testing.T, stage outageStage, event string, with company) {
+	stage.addOthers(t, with.Others)
+
 	isNew := event == "first start"
 	busy := []*trier{newTrier(t, stage.url, "busy", 0, !isNew), newTrier(t, stage.url, "busy-waits", outageWait, !isNew)}
 	idle := []*trier{newTrier(t, stage.url, "idle", 0, !isNew), newTrier(t, stage.url, "idle-waits", outageWait, !isNew)}
@@ -209,9 +228,17 @@ func playOutage(t *testing.T, stage outageStage, event string) {
 		})
 	}
 	time.Sleep(10 * time.Second)
+	if with == inCrowd && !isNew {
+		requireCrowd(t, busy[0].lockers[0])
+	}
 	stage.strike(t, event)
 	time.Sleep(outageQuiet)
 	tryIdle()
+	if with == inCrowd {
+		requireCrowd(t, busy[0].lockers[0])
+	} else {
+		require.False(t, isCrowded(busy[0].lockers[0]))
+	}
 	stop()
 	services.Wait()
 

@@ -3,16 +3,20 @@ package nodes_test
 import (
 	"context"
 	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/trust"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
@@ -20,36 +24,35 @@ import (
 )
 
 // A client of the previous release and present ones share their probes. They exclude each other through a failover after
-// which the old master runs on, and keeps its connections.
+// which the old master runs on, and keeps its connections. For host:port they have one record, and for an endpoint one each.
 func TestSharedProbesBesideReleases(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	program := releases.Program(t, "testdata/client")
+
+	var forms sync.WaitGroup
+	forms.Go(func() {
+		t.Run("host:port", func(t *testing.T) { shareBesideRelease(t, program, "redis://", redlock.Master) })
+	})
+	forms.Go(func() {
+		t.Run("Endpoint", func(t *testing.T) { shareBesideRelease(t, program, "redis+endpoint://", redlock.Endpoint) })
+	})
+	forms.Wait()
+}
+
+func shareBesideRelease(t *testing.T, program, scheme string, nodeOf func(*redis.Options) redlock.Node) {
 	master, replica, _ := pairOf(t)
-	addIdleConnections(t, master)
-	addIdleConnections(t, replica)
+	redistest.Crowd.Join(t, master, replica)
 	address, err := faultproxy.New(master.Addr())
 	require.NoError(t, err)
 	t.Cleanup(address.Close)
 
-	s := startSharers(t, master, &redis.Options{Addr: address.Addr()})
+	s := startSharersOf(t, nodeOf, master, &redis.Options{Addr: address.Addr()})
 	endpoint := redis.NewClient(&redis.Options{Addr: address.Addr()})
 	t.Cleanup(func() { _ = endpoint.Close() })
-	old := startClientOf(t, program, "x", "redis+endpoint://", []*redis.Client{endpoint}, "-max-ttl", sharerTTL.String())
+	old := startClientOf(t, program, "x", scheme, []*redis.Client{endpoint}, "-max-ttl", sharerTTL.String())
 
-	var holds holdLog
-	ctx, cancel := context.WithCancel(t.Context())
-	var callers sync.WaitGroup
-	stop := func() {
-		cancel()
-		callers.Wait()
-	}
-	defer stop()
-
-	callers.Go(func() { holds.contend(ctx, true, old.tryLock) })
-	for _, l := range s.lockers {
-		callers.Go(func() { holds.contend(ctx, false, func() func() { return tryLockX(ctx, l) }) })
-	}
+	holds := startContest(t, old, s.lockers)
 	s.awaitSharing()
 	holds.awaitBoth(t, time.Now())
 
@@ -60,10 +63,65 @@ func TestSharedProbesBesideReleases(t *testing.T) {
 	s.awaitReport()
 	s.awaitSharing()
 
-	stop()
-	slices.SortFunc(holds.all, func(a, b hold) int { return a.from.Compare(b.from) })
-	for i, next := range holds.all[1:] {
-		require.False(t, next.from.Before(holds.all[i].until), "two holders: %+v and %+v", holds.all[i], next)
+	holds.requireOneHolder(t)
+}
+
+// Present Lockers count one another (stored format 21) beside a client of the previous release. That one is not counted, and its
+// commands take the count for no lock. So few do not share their probes, however many connections the server has.
+func TestLockerCountBesideReleases(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	program, command := releases.Program(t, "testdata/client"), releases.Command(t)
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	redistest.Others{Idle: redistest.Crowd.Idle}.Join(t, server)
+
+	s := startSharersOf(t, redlock.Master, server, &redis.Options{Addr: server.Addr()})
+	old := startClientOf(t, program, "x", "redis://", []*redis.Client{s.admin}, "-max-ttl", sharerTTL.String())
+	holds := startContest(t, old, s.lockers)
+	holds.awaitBoth(t, time.Now())
+	holds.requireOneHolder(t)
+
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		count, err := redistest.ReadCount(t.Context(), s.admin, lockerCountKey)
+		require.NoError(c, err)
+		require.Equal(c, sharerCount, max(count.Before, count.Current))
+	}, sharerPatience, sharerPause)
+	require.Equal(t, []string{lockerCountKey}, s.admin.Keys(t.Context(), backend.ProbesPrefix+"*").Val(), "there is no probe record")
+	s.requireNoWarning()
+
+	for _, verb := range []string{"check", "ls"} {
+		cmd := exec.CommandContext(t.Context(), command, verb)
+		cmd.Env = []string{"REDLOCK_NODES=" + server.Addr(), "REDLOCK_MAX_TTL=" + sharerTTL.String(), "REDLOCK_NODE_TIMEOUT=" + sharerTTL.String()}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.NotContains(t, string(out), lockerCountKey)
+	}
+}
+
+// startContest lets the released client and the Lockers contend for the lock x.
+func startContest(t *testing.T, old *clientProcess, lockers []*redlock.Locker) *holdLog {
+	ctx, cancel := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	holds := &holdLog{stop: func() {
+		cancel()
+		callers.Wait()
+	}}
+	t.Cleanup(holds.stop)
+
+	callers.Go(func() { holds.contend(ctx, true, old.tryLock) })
+	for _, l := range lockers {
+		callers.Go(func() { holds.contend(ctx, false, func() func() { return tryLockX(ctx, l) }) })
+	}
+	return holds
+}
+
+// requireOneHolder ends the contest, and judges it.
+func (h *holdLog) requireOneHolder(t *testing.T) {
+	t.Helper()
+	h.stop()
+	slices.SortFunc(h.all, func(a, b hold) int { return a.from.Compare(b.from) })
+	for i, next := range h.all[1:] {
+		require.False(t, next.from.Before(h.all[i].until), "two holders: %+v and %+v", h.all[i], next)
 	}
 }
 
@@ -94,6 +152,8 @@ type hold struct {
 }
 
 type holdLog struct {
+	stop func() // ends the contest
+
 	mu  sync.Mutex
 	all []hold
 }

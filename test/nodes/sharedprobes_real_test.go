@@ -29,7 +29,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// This file tests the probe record (stored format 20) on real servers.
+// This file tests the probe record (stored format 20) and the count of Lockers (21) on real servers.
 
 const (
 	sharerTTL   = 2 * time.Second // also the max TTL and the node timeout
@@ -40,7 +40,7 @@ const (
 // sharerPatience bounds each wait: a quarantine after a failover, and many confirmations.
 var sharerPatience = seal.Quarantine(sharerTTL) + trust.DeposedFor + 10*trust.ConfirmationTTL
 
-// sharers are Lockers of one endpoint. Each keeps acquiring a lock of its own.
+// sharers are Lockers of one address. Each keeps acquiring a lock of its own.
 type sharers struct {
 	t       *testing.T
 	admin   *redis.Client // of the present master
@@ -53,32 +53,34 @@ type sharers struct {
 	warnings []string
 }
 
-// addIdleConnections gives a server so many connections that its clients share their probes.
-func addIdleConnections(t *testing.T, s *redisproc.Server) {
-	t.Helper()
-	for range trust.ShareFrom {
-		require.NoError(t, redistest.Admin(t, s).Ping(t.Context()).Err())
-	}
-}
-
 func crowdedServer(t *testing.T) *redisproc.Server {
 	t.Helper()
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	addIdleConnections(t, s)
+	redistest.Crowd.Join(t, s)
 	return s
 }
 
-func probeRecordKey(addr string) string { return "redlock:p:lock:endpoint@redis+endpoint://" + addr }
+const lockerCountKey = "redlock:p:lock:lockers"
+
+// probeRecordKey returns the key of the record of an endpoint.
+func probeRecordKey(addr string) string { return "redlock:p:lock:address@redis+endpoint://" + addr }
 
 func sharerOptions(more ...redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithMaxTTL(sharerTTL), redlock.WithTTL(sharerTTL), redlock.WithNodeTimeout(sharerTTL), locktest.NoLog}, more...)
 }
 
-// startSharers seals master, and starts the Lockers. They reach it by login.
+// startSharers seals master, and starts the Lockers. They reach it by login, as an endpoint.
 func startSharers(t *testing.T, master *redisproc.Server, login *redis.Options, opts ...redlock.Option) *sharers {
 	t.Helper()
-	s := &sharers{t: t, admin: redistest.Admin(t, master), key: probeRecordKey(login.Addr)}
-	require.NoError(t, locktest.OverRealGroup(t, []redlock.Node{redlock.Endpoint(login)}, sharerOptions(opts...)...).Init(t.Context()))
+	return startSharersOf(t, redlock.Endpoint, master, login, opts...)
+}
+
+// startSharersOf is startSharers for either form of an address.
+func startSharersOf(t *testing.T, nodeOf func(*redis.Options) redlock.Node, master *redisproc.Server, login *redis.Options, opts ...redlock.Option) *sharers {
+	t.Helper()
+	first := locktest.OverRealGroup(t, []redlock.Node{nodeOf(login)}, sharerOptions(opts...)...)
+	require.NoError(t, first.Init(t.Context()))
+	s := &sharers{t: t, admin: redistest.Admin(t, master), key: "redlock:p:lock:address@" + locktest.NodesOf(first).Names[0]}
 
 	logger := redlock.WithLogger(slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	var dialled [sharerCount]atomic.Pointer[time.Time]
@@ -89,7 +91,7 @@ func startSharers(t *testing.T, master *redisproc.Server, login *redis.Options, 
 			dialled[i].Store(&now)
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		}
-		s.lockers = append(s.lockers, locktest.OverRealGroup(t, []redlock.Node{redlock.Endpoint(&opt)}, append(sharerOptions(opts...), logger)...))
+		s.lockers = append(s.lockers, locktest.OverRealGroup(t, []redlock.Node{nodeOf(&opt)}, append(sharerOptions(opts...), logger)...))
 	}
 
 	var callers sync.WaitGroup
@@ -217,12 +219,14 @@ func TestSharedProbesOnRealServers(t *testing.T) {
 
 	var stories sync.WaitGroup
 	for name, play := range map[string]func(*testing.T, *redisproc.Server){
-		"the key is denied":        playDeniedRecord,
-		"the key has another type": playRecordOfAnotherType,
-		"cache mode":               playEvictedRecord,
-		"flushes":                  playFlushedRecord,
-		"test mode":                playNoRecordInTestMode,
-		"OOM":                      func(t *testing.T, s *redisproc.Server) { playRefusedWrites(t, s, "maxmemory", "OOM") },
+		"the key is denied":          playDeniedRecord,
+		"the count is denied":        playDeniedCount,
+		"the count has another type": playCountOfAnotherType,
+		"the key has another type":   playRecordOfAnotherType,
+		"cache mode":                 playEvictedRecord,
+		"flushes":                    playFlushedRecord,
+		"test mode":                  playNoRecordInTestMode,
+		"OOM":                        func(t *testing.T, s *redisproc.Server) { playRefusedWrites(t, s, "maxmemory", "OOM") },
 		"NOREPLICAS": func(t *testing.T, s *redisproc.Server) {
 			playRefusedWrites(t, s, "min-replicas-to-write", "NOREPLICAS")
 		},
@@ -235,10 +239,28 @@ func TestSharedProbesOnRealServers(t *testing.T) {
 }
 
 func playDeniedRecord(t *testing.T, server *redisproc.Server) {
-	user, login := startUser(t, server, "+@all &* ~lock:* ~redlock:[^p]*")
+	user, login := startUser(t, server, "+@all &* ~lock:* ~redlock:[^p]* ~"+lockerCountKey)
 	s := startSharers(t, server, login)
 	s.awaitGrants(trust.ConfirmationTTL)
 	require.Equal(t, []string{"toplevel key " + s.key}, user.Refused(t))
+	s.requireNoWarning()
+}
+
+// Lockers that cannot count one another never ask for the record.
+func playDeniedCount(t *testing.T, server *redisproc.Server) {
+	user, login := startUser(t, server, "+@all &* ~lock:* ~redlock:[^p]*")
+	s := startSharers(t, server, login)
+	s.awaitGrants(trust.ConfirmationTTL)
+	require.Equal(t, []string{"toplevel key " + lockerCountKey}, user.Refused(t))
+	s.requireNoWarning()
+}
+
+func playCountOfAnotherType(t *testing.T, server *redisproc.Server) {
+	redistest.PutType(t, redistest.Admin(t, server), lockerCountKey, "hash", 0)
+	s := startSharers(t, server, &redis.Options{Addr: server.Addr()})
+	s.awaitGrants(trust.ConfirmationTTL)
+	require.Equal(t, "hash", s.admin.Type(t.Context(), lockerCountKey).Val())
+	require.Zero(t, s.admin.Exists(t.Context(), s.key).Val())
 	s.requireNoWarning()
 }
 
@@ -335,13 +357,14 @@ func playRefusedWrites(t *testing.T, server *redisproc.Server, setting, word str
 	s.awaitReport()
 }
 
-// playScannedRecord shows a record to the commands that scan. With the empty prefix, every key could be that of a lock.
+// playScannedRecord shows a record and a count to the commands that scan. With the empty prefix, every key could be that of a lock.
 func playScannedRecord(t *testing.T, server *redisproc.Server) {
 	admin, ctx := redistest.Admin(t, server), t.Context()
 	for prefix, pattern := range map[string]string{locktest.DefaultPrefix: "*", "": "red*"} {
 		require.NoError(t, admin.FlushAll(ctx).Err())
-		key := backend.ProbesPrefix + prefix + "endpoint@redis+endpoint://cache:6379"
+		key := backend.ProbesPrefix + prefix + "address@redis+endpoint://cache:6379"
 		require.NoError(t, admin.Set(ctx, key, "p1|1|2|2|"+strings.Repeat("a", 40), time.Hour).Err())
+		require.NoError(t, admin.Set(ctx, backend.ProbesPrefix+prefix+backend.CountSuffix, "c1|1|2|2", time.Hour).Err())
 
 		opts := sharerOptions(redlock.WithKeyPrefix(prefix))
 		l := locktest.OverServers(t, []*redisproc.Server{server}, opts...)
@@ -351,22 +374,20 @@ func playScannedRecord(t *testing.T, server *redisproc.Server) {
 		require.Empty(t, held)
 		for _, report := range l.Check(ctx) {
 			require.Empty(t, report.OtherPrefixes)
-			require.NotContains(t, fmt.Sprint(report.Findings), "endpoint@")
+			require.NotContains(t, fmt.Sprint(report.Findings), backend.ProbesPrefix)
 		}
 
 		next := redistest.Start(t, 1, redisproc.Options{})[0]
 		moved := locktest.OverServers(t, []*redisproc.Server{next}, append(opts, redlock.WithListVersion(1))...)
 		require.NoError(t, moved.Reconfigure(ctx, []redlock.Node{redlock.Master(&redis.Options{Addr: server.Addr()})}))
-		require.Empty(t, redistest.Admin(t, next).Keys(ctx, "*endpoint@*").Val(), "the record is not copied")
+		require.Empty(t, redistest.Admin(t, next).Keys(ctx, backend.ProbesPrefix+"*").Val(), "neither is copied")
 		require.NoError(t, l.Close())
 		require.NoError(t, moved.Close())
 	}
 }
 
-// playRecordWithoutPassword checks the keys of both kinds of node. The server is meant to have a replica, so an undeclared address is probed too.
-func playRecordWithoutPassword(t *testing.T, _ *redisproc.Server) {
-	server, _, _ := pairOf(t)
-	addIdleConnections(t, server)
+// playRecordWithoutPassword checks the keys of both forms of an address.
+func playRecordWithoutPassword(t *testing.T, server *redisproc.Server) {
 	user, _ := startUser(t, server, "+@all &* ~*")
 	require.NoError(t, locktest.OverServers(t, []*redisproc.Server{server}, sharerOptions()...).Init(t.Context()))
 

@@ -75,7 +75,7 @@ func (tb *Testbed) leftover(ctx context.Context, c *redis.Client, key string) (l
 	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
 		return l, true, nil // the clients' node lists, which a node remembers for a while
 	case strings.HasPrefix(bare, backend.ProbesPrefix) && l.TTL > 0 && l.TTL <= time.Minute:
-		return l, true, nil // the probe record, which outlasts the last probe
+		return l, true, nil // the probe record or the count of Lockers, which outlast the last client
 	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // the queue entry or reservation of a waiter that was killed
 	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix), strings.HasPrefix(bare, backend.LedgerPrefix):

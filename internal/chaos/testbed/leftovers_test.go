@@ -44,16 +44,23 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.True(t, isHarmless)
 }
 
-func TestAProbeRecordThatExpiresIsNoLeftover(t *testing.T) {
+func TestAProbeRecordOrACountThatExpiresIsNoLeftover(t *testing.T) {
 	admin := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
-	const key = backend.ProbesPrefix + "lock:endpoint@redis+endpoint://cache:6379"
-	require.True(t, IsInternalKey(key))
+	for _, stored := range []struct {
+		key, value string
+		ttl        time.Duration
+	}{
+		{backend.ProbesPrefix + "lock:address@redis+endpoint://cache:6379", "p1|1|2|2|id", time.Minute},
+		{backend.ProbesPrefix + "lock:" + backend.CountSuffix, "c1|1|2|2", 2 * backend.CountPeriod},
+	} {
+		require.True(t, IsInternalKey(stored.key), stored.key)
 
-	for ttl, want := range map[time.Duration]bool{time.Minute: true, 0: false} {
-		require.NoError(t, admin.Set(t.Context(), key, "p1|1|2|2|id", ttl).Err())
-		_, isHarmless, err := (&Testbed{Prefix: "lock:"}).leftover(t.Context(), admin, key)
-		require.NoError(t, err)
-		require.Equal(t, want, isHarmless, "TTL %v", ttl)
+		for ttl, want := range map[time.Duration]bool{stored.ttl: true, 0: false} {
+			require.NoError(t, admin.Set(t.Context(), stored.key, stored.value, ttl).Err())
+			_, isHarmless, err := (&Testbed{Prefix: "lock:"}).leftover(t.Context(), admin, stored.key)
+			require.NoError(t, err)
+			require.Equal(t, want, isHarmless, "%s with a TTL of %v", stored.key, ttl)
+		}
 	}
 }
 

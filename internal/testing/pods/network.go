@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // podNetwork lies outside 127.0.0.0/8. For a Cluster's member in that range, a client also tries its configured hosts,
@@ -25,8 +27,8 @@ const (
 // Network has the addresses and names of a test's pods. Its methods, and those of its pods, are for the test's own goroutine.
 type Network struct {
 	CAFile string // the certificate of all pods; "" without TLS
-	// IdleConnections are kept open to each process that starts from now on, as the rest of a fleet would.
-	IdleConnections int
+	// Others join each server that starts from now on.
+	Others redistest.Others
 
 	t                   *testing.T
 	lastIP              netip.Addr

@@ -22,7 +22,8 @@ import (
 // Process is a pod's server or sentinel. Its client dials the IP address, and so stays with this process when the name moves.
 type Process struct {
 	*redis.Client
-	cmd *exec.Cmd
+	cmd           *exec.Cmd
+	dismissOthers func() // or they would join the next process at this address
 }
 
 // startProcess starts redis-server in dir with these lines in its configuration file, and waits until it listens.
@@ -38,7 +39,7 @@ func (n *Network) startProcess(dir, ip, port string, lines []string, args ...str
 	cmd.Stdout, cmd.Stderr = &log, &log
 	require.NoError(t, cmd.Start())
 
-	p := &Process{redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, DisableIdentity: true, TLSConfig: n.clientTLS}), cmd}
+	p := &Process{redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, DisableIdentity: true, TLSConfig: n.clientTLS}), cmd, func() {}}
 	t.Cleanup(func() {
 		_ = p.Close()
 		_ = cmd.Wait() // the end of the test has killed it
@@ -53,10 +54,8 @@ func (n *Network) startProcess(dir, ip, port string, lines []string, args ...str
 		require.NoError(c, conn.Close())
 	})
 
-	for range n.IdleConnections {
-		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = conn.Close() })
+	if port == ServerPort {
+		p.dismissOthers = n.Others.JoinAt(t, redis.Options{Addr: addr, TLSConfig: n.clientTLS})
 	}
 	return p
 }
@@ -66,6 +65,7 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Stop sends SIGTERM, and waits until the process has ended. A second call does nothing.
 func (p *Process) Stop() {
+	p.dismissOthers()
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	_ = p.cmd.Wait()
 }
