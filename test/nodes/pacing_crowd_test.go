@@ -201,6 +201,42 @@ func TestCrowd_TheFirstLockAfterAnOutage(t *testing.T) {
 	}
 }
 
+// A lease lives through two black holes only if it is renewed in the gap between them. With -v the test prints what a crowd loses.
+func TestCrowd_OnlyACrowdMissesTheGapBetweenTwoBlackHoles(t *testing.T) {
+	testmain.Long(t)
+	const rounds = 5
+	hole := blackout{begin: openBlackHole, end: closeBlackHole}
+	for lockers, mostLost := range map[int]int{hedge.CrowdSize / 2: 0, crowdOfClients: rounds * phases * 3 / 4} {
+		t.Run(fmt.Sprint(lockers), func(t *testing.T) {
+			eachKind(t, func(t *testing.T, d farDeployment) {
+				d.each(func(m *memnode.Node) { m.ShowLockers(lockers) })
+				lost := 0
+				for round := range rounds {
+					leases := make([]*redlock.Lease, phases)
+					inPhases(t, d, locktest.DefaultTTL, func(phase int, l *redlock.Locker) {
+						var err error
+						leases[phase], err = l.Acquire(t.Context(), fmt.Sprint("job", round, phase))
+						assert.NoError(t, err)
+					})()
+
+					hole.approach(d, locktest.DefaultTTL)
+					hole.play(d, 3*time.Second)
+					time.Sleep(700 * time.Millisecond)
+					hole.play(d, 5*time.Second)
+					time.Sleep(locktest.DefaultTTL)
+					for _, lease := range leases {
+						if lease.Release(t.Context()) != nil {
+							lost++
+						}
+					}
+				}
+				t.Logf("%d of %d leases are lost", lost, rounds*phases)
+				require.LessOrEqual(t, lost, mostLost)
+			})
+		})
+	}
+}
+
 // Connecting over a slow link takes most of the time that the lease has left.
 func TestCrowd_LeasesSurviveADropAfterSlowAnswers(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {

@@ -313,8 +313,8 @@ func TestARareCallSucceedsAfterAnOutage(t *testing.T) {
 				t.Parallel()
 				eachBlackout(t, func(t *testing.T, d farDeployment, b blackout) {
 					limit := 1
-					if b.drops && (!callsInOutage || length < 3*time.Second) {
-						limit++ // only a call shows that a connection was dropped, and one that waits for a probe is not sent
+					if b.drops && !callsInOutage {
+						limit++ // only a call shows that a connection was dropped
 					}
 
 					require.LessOrEqual(t, slices.Max(triesAfterARest(t, d, b, length, callsInOutage)), limit, "tries")

@@ -23,6 +23,14 @@ func (v *Voter) Confirm(c trust.Confirmation) {
 func (v *Voter) ConfirmBy(c trust.Confirmation, conn backend.Conn) (isTaken bool) {
 	v.change(func(p *Pipeline) {
 		hasLeft := p.Confirm(c, clock.Quick(v.clock))
+
+		// Whatever has swallowed an earlier attempt may also have dropped the idle connection. A lease may not have the time to find out.
+		hasOvertaken := p.confirming && c.AsOf.Mono-p.lookupBegan.Mono >= p.Timeout
+		if !hasLeft && hasOvertaken && p.serves() && len(p.out) == 0 {
+			p.replace()
+			hasLeft = true
+		}
+
 		isTaken = hasLeft && v.second.conn == nil && !p.isVoterClosing
 		if isTaken {
 			v.second = dialled{conn: conn, began: c.AsOf}
