@@ -339,10 +339,16 @@ func (c crowdCell) play(t *testing.T) spending {
 
 	crowded := budgetKind{build: func(s *budgetStage) {
 		kind.build(s)
-		for range c.clients {
-			s.master.Mem.NewSession()
+		servers := []*memnode.Node{s.master.Mem}
+		if s.cluster != nil {
+			servers = s.cluster.Mems
 		}
-		s.master.Mem.ShowLockers(c.clients)
+		for _, m := range servers {
+			m.ShowLockers(c.clients)
+			for range c.clients {
+				m.NewSession()
+			}
+		}
 	}}
 	return playCell(t, crowded, load, budgetFault{strike: func(s *budgetStage) {
 		fault.strike(s)
@@ -364,7 +370,11 @@ func TestBudget_OfACrowdedServer(t *testing.T) {
 	// On a quorum the other masters go on granting leases.
 	for _, kind := range anyOf(onPlain, onThree, onSentinel, onCluster) {
 		t.Run(kind+" is silent", func(t *testing.T) {
-			require.LessOrEqual(t, crowded(kind, busyLoad, silentMaster).play(t).server.dials, patientDials)
+			most := patientDials
+			if kind == onThree {
+				most = probeDials // those of the other two
+			}
+			require.LessOrEqual(t, crowded(kind, busyLoad, silentMaster).play(t).server.dials, most)
 		})
 	}
 

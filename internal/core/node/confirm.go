@@ -78,10 +78,10 @@ func (p *Pipeline) beginConfirmation(now clock.Moment) Step {
 	return Step{Want: WantConfirm}
 }
 
-// confirmed completes a WantConfirm, after the Follower has recorded the result. err is the reason if there was no
-// result. If the master of an open connection is still unconfirmed, the node is marked down, and confirmed returns the
+// LookedUp completes a WantConfirm, after the Follower has recorded the result. err is the reason if there was no
+// result. If the master of an open connection is still unconfirmed, the node is marked down, and LookedUp returns the
 // calls that fail.
-func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
+func (p *Pipeline) LookedUp(err error, now clock.Moment) []Result {
 	if errors.Is(err, diag.ErrClosed) {
 		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
@@ -115,7 +115,7 @@ func (p *Pipeline) replyTime() time.Duration {
 // lookUp performs a WantConfirm.
 func (v *Voter) lookUp() {
 	err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.pipeline.Timeout)
-	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.confirmed(err, now) })
+	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.LookedUp(err, now) })
 	v.Notify()
 }
 

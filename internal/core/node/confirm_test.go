@@ -32,7 +32,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 		r.sends(backend.Acquire, backend.Check)
 		r.sendEach(acquire("while the question is out"))
 
-		require.Empty(t, r.p.confirmed(io.EOF, r.at()))
+		require.Empty(t, r.p.LookedUp(io.EOF, r.at()))
 		r.sendEach(acquire("after a question that failed"))
 		for range 4 {
 			require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote())
@@ -49,7 +49,7 @@ func TestAMasterIsConfirmedBeforeTheCallAfterIdleness(t *testing.T) {
 	r.now += 2 * rigTimeout
 	require.Equal(t, rigTimeout, r.p.extraWait(r.at()))
 	r.vouch()
-	require.Empty(t, r.p.confirmed(nil, r.at()))
+	require.Empty(t, r.p.LookedUp(nil, r.at()))
 	r.sends(backend.Acquire, backend.Check)
 	require.Equal(t, rigTimeout, r.p.extraWait(r.at()), "the node timeout begins anew")
 	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote())
@@ -61,7 +61,7 @@ func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
 		r.now += trust.ConfirmationTTL
 		r.submit(acquire("x"))
 		r.wants(WantConfirm)
-		results := r.p.confirmed(err, r.at())
+		results := r.p.LookedUp(err, r.at())
 		require.Len(t, results, 1)
 		require.ErrorContains(t, results[0].Answer.Err, want)
 		require.True(t, err == nil || errors.Is(results[0].Answer.Err, err))
@@ -94,7 +94,7 @@ func TestAProbeServesTheCallsThatCameInTimeForIt(t *testing.T) {
 	r.now += r.p.trust.Slack() + time.Millisecond
 	r.submit(late)
 	r.p.Confirm(trust.Reached(r.identify(), began.Instant), r.at())
-	require.Empty(t, r.p.confirmed(nil, r.at()))
+	require.Empty(t, r.p.LookedUp(nil, r.at()))
 
 	r.wants(WantConfirm)
 	require.Equal(t, []*Call{early}, r.sends().out)

@@ -113,7 +113,7 @@ func (r *rig) wants(want Want) Step {
 	step := r.p.Next(r.at())
 	if isProbe := step.Want == WantConfirm && r.p.Kind == trust.Address; isProbe && want != WantConfirm {
 		r.p.Confirm(trust.Reached(r.identify(), r.at().Instant), r.at())
-		require.Empty(r.t, r.p.confirmed(nil, r.at()))
+		require.Empty(r.t, r.p.LookedUp(nil, r.at()))
 		step = r.p.Next(r.at())
 	}
 	require.Equal(r.t, want, step.Want)

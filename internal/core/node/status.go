@@ -57,9 +57,10 @@ func guarded[T any](v *Voter, f func(p *Pipeline, now clock.Moment) T) T {
 }
 
 // status returns what package trust knows of the node.
-func (v *Voter) status() trust.Status {
-	return guarded(v, func(p *Pipeline, now clock.Moment) trust.Status { return p.trust.Status(now) })
-}
+func (v *Voter) status() trust.Status { return guarded(v, (*Pipeline).Status) }
+
+// Status is [trust.State.Status].
+func (p *Pipeline) Status(now clock.Moment) trust.Status { return p.trust.Status(now) }
 
 // longest returns the maximum of f over v's parts.
 func (v *Voter) longest(f func(p *Pipeline, now clock.Moment) time.Duration) (d time.Duration) {

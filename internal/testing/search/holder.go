@@ -194,7 +194,12 @@ func (h *holder) drive(dialErr error) holderOutput {
 		output.calls = h.send(step.Batch)
 	case node.WantHangUp:
 		h.broken, h.deleted = nil, nil
-	case node.WantNothing, node.WantConfirm, node.WantInquiry: // a plain node is never confirmed
+	case node.WantConfirm: // the address never moves, and a probe takes no time: test/model has the others
+		c := h.node.Status(h.now()).Confirmed
+		c.AsOf = h.now().Instant
+		h.node.Confirm(c, h.now())
+		h.answerAll(h.node.LookedUp(nil, h.now()))
+	case node.WantNothing, node.WantInquiry:
 	}
 	return output
 }
