@@ -108,6 +108,7 @@ var mutantCases = []mutantCase{
 	{m: "SeveralServers", hazard: "H12", name: "an address before several servers is no fault of the settings", scenario: scenarioBalancer},
 	{m: "LoneMasterVouched", hazard: "H12", name: "the only master of a Cluster votes beside a silent replica", scenario: scenarioLoneMaster},
 	{m: "OtherListCounts", hazard: "H21", name: "a server counts although another client's list lacks it", scenario: scenarioOtherList},
+	{m: "BothListsStop", hazard: "H21", name: "a later list that shares no quorum stops the earlier one", scenario: scenarioStaleList},
 	{m: "AbandonedVotes", hazard: "H44", name: "a Cluster votes although its name leads new clients to another", scenario: scenarioAbandoned},
 	{m: "SilenceByProbe", hazard: "H12", name: "shared probes: only a probe shows a silent replica", scenario: scenarioSilenceBehindRecord},
 	{m: "RecordWithoutReplica", hazard: "H12", name: "shared probes: the record counts as long after a replica has left", scenario: scenarioRestsBesideStaleNames},

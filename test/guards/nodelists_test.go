@@ -246,3 +246,21 @@ func scenarioOtherList(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioStaleList: a host starts whose list has only one server of the others.
+func scenarioStaleList(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(5)
+		right, stale := locktest.NewListHost(t, locktest.NodesAt(mems, 0, 1, 2)), locktest.NewListHost(t, locktest.NodesAt(mems, 0, 3, 4))
+		first, err := right.Acquire(t.Context(), "a")
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		second, err := stale.Acquire(t.Context(), "b")
+		require.NoError(t, err)
+
+		time.Sleep(2 * time.Minute)
+		require.Error(t, second.Err(), "the later list must stop")
+		violation = violationIf(first.Release(t.Context()) != nil, "one stale host has ended the lease of another")
+	})
+	return violation
+}

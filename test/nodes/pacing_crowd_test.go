@@ -77,6 +77,29 @@ func TestCrowd_ALockerNoticesTheFleetThatStartsBehindIt(t *testing.T) {
 	})
 }
 
+// A fleet that starts at once overloads its server before it is counted, and would never stop.
+func TestCrowd_ConnectionsStandInOnlyUntilTheFirstCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].ShowClients(5 * crowdOfClients)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		isCrowdedAfter := func(change func()) bool {
+			change()
+			for range 20 {
+				tryLock(t.Context(), l, "job")
+				time.Sleep(time.Second)
+			}
+			return isCrowded(l)
+		}
+		require.True(t, tryLock(t.Context(), l, "job"))
+
+		require.True(t, isCrowdedAfter(mems[0].Hang), "without a count")
+		require.False(t, isCrowdedAfter(mems[0].Resume), "after a count")
+		require.False(t, isCrowdedAfter(mems[0].Hang), "after a count, and one that has failed")
+		mems[0].Resume()
+	})
+}
+
 func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault blackout
@@ -206,7 +229,7 @@ func TestCrowd_OnlyACrowdMissesTheGapBetweenTwoBlackHoles(t *testing.T) {
 	testmain.Long(t)
 	const rounds = 5
 	hole := blackout{begin: openBlackHole, end: closeBlackHole}
-	for lockers, mostLost := range map[int]int{hedge.CrowdSize / 2: 0, crowdOfClients: rounds * phases * 3 / 4} {
+	for lockers, mostLost := range map[int]int{hedge.CrowdSize / 2: 0, crowdOfClients: rounds * phases / 2} {
 		t.Run(fmt.Sprint(lockers), func(t *testing.T) {
 			eachKind(t, func(t *testing.T, d farDeployment) {
 				d.each(func(m *memnode.Node) { m.ShowLockers(lockers) })

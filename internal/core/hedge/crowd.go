@@ -26,8 +26,9 @@ type crowd struct {
 	mu          sync.Mutex
 	connections int           // in the last connection check
 	from        int           // how many Lockers make its server crowded
-	size        int           // the largest recent count of Lockers; 0 if the server is not crowded
+	size        int           // the largest recent count of Lockers
 	largeAt     time.Duration // monotonic: when that was counted
+	isCounted   bool          // size is no estimate
 }
 
 // RecordConnections records how many connections a server of the node has, and whether it is reached without TLS.
@@ -53,7 +54,7 @@ func (p *Patience) MayBeCrowded() bool {
 	c := &p.crowd
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.size > 0 || 3*c.connections > c.from
+	return c.size >= max(c.from, 1) || 3*c.connections > c.from
 }
 
 // RecordLockers records how many Lockers use the node at the monotonic time now.
@@ -63,12 +64,22 @@ func (p *Patience) RecordLockers(lockers int, now time.Duration) {
 	defer c.mu.Unlock()
 
 	// After a failover the first clients find only a part of the crowd, so a lower count replaces only an old one.
-	if lockers >= c.size || now-c.largeAt >= crowdMemory {
+	if lockers >= c.size || now-c.largeAt >= crowdMemory || !c.isCounted {
 		c.size = lockers
 		c.largeAt = now
 	}
-	if c.size < c.from {
-		c.size = 0
+	c.isCounted = true
+}
+
+// RecordMissedCount records that the server has not answered a count. A fleet that starts at once may overload it before it is
+// counted, so until the first count its connections stand in, two for each Locker.
+func (p *Patience) RecordMissedCount() {
+	c := &p.crowd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if !c.isCounted {
+		c.size = c.connections / 2
 	}
 }
 
@@ -92,5 +103,8 @@ func (p *Patience) Crowd() int {
 
 	p.crowd.mu.Lock()
 	defer p.crowd.mu.Unlock()
+	if p.crowd.size < p.crowd.from {
+		return 0
+	}
 	return p.crowd.size
 }

@@ -191,9 +191,18 @@ func (p *Pipeline) spareTime() time.Duration {
 
 // RecordLockers records how many Lockers use the node.
 func (v *Voter) RecordLockers(lockers int) {
-	patience := v.pipeline.Patience
-	patience.RecordLockers(lockers, clock.Quick(v.clock).Mono)
+	v.pipeline.Patience.RecordLockers(lockers, clock.Quick(v.clock).Mono)
+	v.passOnCrowd()
+}
+
+// RecordMissedCount is [hedge.Patience.RecordMissedCount].
+func (v *Voter) RecordMissedCount() {
+	v.pipeline.Patience.RecordMissedCount()
+	v.passOnCrowd()
+}
+
+func (v *Voter) passOnCrowd() {
 	if v.buckets == nil {
-		v.change(func(p *Pipeline) { p.trust.RecordCrowd(patience.Crowd()) })
+		v.change(func(p *Pipeline) { p.trust.RecordCrowd(p.Patience.Crowd()) })
 	}
 }

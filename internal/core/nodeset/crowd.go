@@ -20,9 +20,15 @@ const firstCount = 500 * time.Millisecond
 func (s *Set) countLockers(ctx context.Context) {
 	countedIn := make([]int64, len(s.Voters)) // the period in which this Locker was counted last
 	for pause := firstCount; s.Pause(ctx, pause); pause = min(2*pause, ListsEvery) {
-		nodes := s.possibleCrowds()
-		hasRested := s.Deployment.Demand.SinceCall(clock.Quick(s.Clock).Mono) > pause // the count would cost it a lookup
-		if len(nodes) == 0 || hasRested {
+		if s.Deployment.Demand.SinceCall(clock.Quick(s.Clock).Mono) > pause {
+			continue // after a rest the count would cost a lookup
+		}
+
+		nodes, down := s.possibleCrowds()
+		for _, i := range down {
+			s.Voters[i].RecordMissedCount()
+		}
+		if len(nodes) == 0 {
 			continue
 		}
 
@@ -31,28 +37,33 @@ func (s *Set) countLockers(ctx context.Context) {
 			return backend.Evaluation{Script: backend.LockersScript, Keys: []string{s.Deployment.ProbesKey + backend.CountSuffix}, Args: args, Outcome: countOutcome}.Call("")
 		})
 
-		// Without an answer the last count stands, since a crowd may be what makes the server late.
 		for _, i := range nodes {
-			if answers[i].Code == backend.OK {
-				period, lockers := answers[i].Reply.Result.List[0], answers[i].Reply.Result.List[1]
-				countedIn[i] = period.Integer
-				s.Voters[i].RecordLockers(int(lockers.Integer))
+			if answers[i].Code != backend.OK {
+				s.Voters[i].RecordMissedCount()
+				continue
 			}
+			period, lockers := answers[i].Reply.Result.List[0], answers[i].Reply.Result.List[1]
+			countedIn[i] = period.Integer
+			s.Voters[i].RecordLockers(int(lockers.Integer))
 		}
 	}
 }
 
-// possibleCrowds returns the nodes on which to count. Of the votes of one Cluster, the first stands for all.
-func (s *Set) possibleCrowds() (nodes []int) {
+// possibleCrowds returns the nodes on which to count, and those on which that is impossible now. Of the votes of one Cluster, the first stands for all.
+func (s *Set) possibleCrowds() (nodes, down []int) {
 	seen := make(map[*hedge.Patience]bool)
 	for i, v := range s.Voters {
 		patience := v.Config().Patience
-		if !seen[patience] && patience.MayBeCrowded() && v.Serves() {
+		switch {
+		case seen[patience] || !patience.MayBeCrowded():
+		case v.Serves():
 			nodes = append(nodes, i)
+		default:
+			down = append(down, i)
 		}
 		seen[patience] = true
 	}
-	return nodes
+	return nodes, down
 }
 
 func countOutcome(v backend.Value) backend.Code {

@@ -128,6 +128,13 @@ func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent 
 	return other, lacks
 }
 
+// notAfter returns the lists that did not come into use after a. If a is not among all, those are all.
+func (a *nodeList) notAfter(all []listUse) []listUse {
+	text := a.text()
+	own := slices.IndexFunc(all, func(s listUse) bool { return s.text == text })
+	return slices.DeleteFunc(slices.Clone(all), func(s listUse) bool { return own >= 0 && s.since > all[own].since })
+}
+
 // extraNames returns the names of the nodes of other that are not in a, as the other client spells them.
 func (a *nodeList) extraNames(other *nodeList) (names []string) {
 	for _, n := range other.Nodes {

@@ -292,9 +292,15 @@ func (w *Lists) compareLists() {
 			continue
 		}
 
+		// If the shared servers are no quorum, one stale host would stop all others. So only the list that came later stops.
+		withheld := lacks
+		if 2*(own.N-len(lacks)) <= own.N { //mutant:BothListsStop false
+			_, withheld = own.findConflict(own.notAfter(all), since, at, conflictFor)
+		}
+
 		// The conflict is forgotten a while after the other list's last use, unless a comparison finds it again.
 		w.hasConflict = true
-		for _, k := range lacks {
+		for _, k := range withheld {
 			//mutant:OtherListCounts continue
 			w.Voters[own.voters[k]].Withhold(errNotInOtherList, conflictFor)
 		}
@@ -302,11 +308,10 @@ func (w *Lists) compareLists() {
 		if allowWarning(&w.lastListWarning, clock.Quick(w.Clock).Mono) {
 			nodes := own.names(lacks)
 			instead := own.extraNames(&other.nodeList)
-			w.Warn("lists", "redlock: another client votes on other servers, so only the servers that both have count",
+			w.Warn("lists", "redlock: another client votes on other servers, so the two may hold one lock",
 				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", OneListAdvice)
 			w.OnMismatch(nodes, instead)
 		}
-		return
 	}
 }
 

@@ -120,8 +120,8 @@ func (n *State) learnDestination(c Confirmation, now clock.Instant) {
 
 	// A stale seal stops all clients, which one host with a stale name must not do. That name leads to an older server, or to a
 	// stranger of any age. An endpoint's successor may look like a stranger.
-	isReplaced := c.Succeeds(old) || areSeveral || n.config.Lag > 0 //mutant:StrangerMarks true
-	if isNewer {                                                    //mutant:NewerMarked true
+	isReplaced := c.Succeeds(old) || n.config.Lag > 0 //mutant:StrangerMarks true
+	if isNewer {                                      //mutant:NewerMarked true
 		a.rival = old.ID
 		n.notify(Notice{Kind: MasterOutranked, Outranked: Outranked{ID: old.ID, IsReplaced: isReplaced}})
 	}

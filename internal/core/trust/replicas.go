@@ -74,7 +74,7 @@ func (rs *replicas) silenceError(now clock.Instant) error {
 		}
 		if k.missedAt == 0 {
 			return diag.Doubt(fmt.Sprintf("a replica has been silent for %v (%s), and may have been promoted in this server's place", k.Silence, k.Addr),
-				"resume or stop that replica; the node votes again when it is back, or after a minute of silence")
+				"resume or restart that replica; the node votes again when it is back, or after a minute of silence")
 		}
 
 		// The server shows no trace of a replica that it has dropped early.

@@ -60,7 +60,7 @@ func checkCommands(s *nodeset.Set, r *Report, i int, lines []string, name string
 			r.add(l.severity, command+" is refused, so "+l.effect+" ("+why+")", do)
 			mayVote = mayVote && !l.stopsGrants
 		case !strings.Contains(why, "READONLY"): // replicas are detected elsewhere
-			r.addWritesRefused(why)
+			r.addWritesRefused(why, diag.Explain(errors.New(why)))
 			mayVote = false
 		}
 	}

@@ -70,7 +70,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 
 		writeErr := unwritten[i].Err
 		if e, ok := errtype.As[*diag.Hinted](writeErr); ok && unwritten[i].Code == backend.Error {
-			r.addWritesRefused(e.Err.Error())
+			r.addWritesRefused(e.Err.Error(), e)
 			writeErr = nil
 		} else if diag.LacksRight(writeErr) {
 			if r.OK { // otherwise the script has already reported the missing right
@@ -153,7 +153,7 @@ func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, c
 const noReplica = "it has no replica in sync, so it refuses to grant locks"
 
 // addWritesRefused adds a Problem for a server that currently refuses writes from all users, unless r already has one.
-func (r *Report) addWritesRefused(why string) {
+func (r *Report) addWritesRefused(why string, err error) {
 	const begins = "it grants no locks now: "
 	// The script, the test write and checkReplicas may all find the same cause.
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
@@ -163,7 +163,7 @@ func (r *Report) addWritesRefused(why string) {
 		return
 	}
 
-	_, do := diag.Advice(diag.Explain(errors.New(why)), "see the server's log")
+	_, do := diag.Advice(err, "see the server's log")
 	r.add(Problem, begins+why, do)
 }
 
