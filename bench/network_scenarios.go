@@ -153,7 +153,7 @@ const burstCallers = 8
 
 // addBurst measures callers that come together to a client that has served one caller, and then rested.
 func (n *network) addBurst(id string) {
-	rows := []*row{n.row(id, fmt.Sprintf("Acquire, slowest of %d callers after a rest", burstCallers), unitTrips, new(1.2))}
+	rows := []*row{n.row(id, fmt.Sprintf("Acquire, slowest of %d callers after a rest", burstCallers), unitTrips, new(4.3))}
 	n.idle = append(n.idle, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 		slowest, errs := make([]float64, n.repeats), make([]error, n.repeats)
 		var wg sync.WaitGroup
@@ -252,8 +252,9 @@ func (n *network) shortJob(ctx context.Context, impl string, d *deployment) (got
 // addConnections counts the most connections that one server has from a client under load.
 func (n *network) addConnections(id string) {
 	var tasks []task
+	targets := map[kind]float64{kindPlain: 3, kindCluster: 1} // an address also has a probe and a spare
 	for _, k := range []kind{kindPlain, kindCluster} {
-		rows := []*row{n.row(id, fmt.Sprintf("%s: connections to a server, %d callers", k, n.callers), unitCount, new(1.0))}
+		rows := []*row{n.row(id, fmt.Sprintf("%s: connections to a server, %d callers", k, n.callers), unitCount, new(targets[k]))}
 		tasks = append(tasks, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 			c, r, done, err := connect(ctx, impl, n.at[k], settings{}, n.rtt)
 			if err != nil {

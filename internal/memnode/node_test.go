@@ -154,7 +154,7 @@ func TestHelloFillsTheFacts(t *testing.T) {
 	require.Regexp(t, `^127\.0\.0\.1:\d+$`, f.Addr)
 	f.Addr = ""
 	require.Equal(t, &backend.Facts{
-		ClientID: 1, RunID: b.RunID(), Version: "7.0.15", Mode: "standalone", Time: b.fakeClock.now().UnixMicro(),
+		ClientID: 1, RunID: b.RunID(), Replid: b.Replid(), Version: "7.0.15", Mode: "standalone", Time: b.fakeClock.now().UnixMicro(),
 		MaxMemory: 1 << 20, Policy: "allkeys-lru", AOF: true, GoodReplicas: -1, UptimeSecond: 42,
 	}, f)
 }

@@ -140,7 +140,7 @@ func scenarioDialBehindProbe(t *testing.T) (violation string) {
 // reached returns the result of a probe by l that reaches server now.
 func reached(t *testing.T, server *memnode.Node, l *redlock.Locker) trust.Confirmation {
 	replies := make([]backend.Reply, 1)
-	assert.NoError(t, server.Exec(server.NewSession(), []backend.Call{{Op: backend.Identify}}, replies))
+	require.NoError(t, server.Exec(server.NewSession(), []backend.Call{{Op: backend.Identify}}, replies))
 	return trust.Reached(&replies[0], clock.Quick(locktest.NodesOf(l).Clock).Instant)
 }
 

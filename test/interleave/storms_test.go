@@ -125,7 +125,7 @@ var failovers = []storm{
 	{"endpoint-planned", "redsync", nil},
 
 	{"endpoint-back", "locks", nil},
-	{"endpoint-back", "expiring", []mutant.Mutant{"LeftServer"}},
+	{"endpoint-back", "expiring", []mutant.Mutant{"AnyReturn"}},
 	{"endpoint-back", "readers", nil},
 	{"endpoint-back", "multi", nil},
 	{"endpoint-back", "permits", nil},
@@ -133,7 +133,7 @@ var failovers = []storm{
 	{"endpoint-back", "fair", nil},
 	{"endpoint-back", "longkinds", nil},
 	{"endpoint-back", "longtickets", nil},
-	{"endpoint-back", "redsync", []mutant.Mutant{"LeftServer"}},
+	{"endpoint-back", "redsync", []mutant.Mutant{"AnyReturn"}},
 
 	{"address-cut", "locks", []mutant.Mutant{"SilentReplica"}},
 	{"address-back", "locks", nil},

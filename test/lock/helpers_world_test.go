@@ -250,3 +250,11 @@ var (
 func slowBy(d time.Duration) outage {
 	return outage{"slow", func(m memNodes) { m.Delay(d) }, func(m memNodes) { m.Delay(0) }}
 }
+
+// probeWait returns the round trips for which a call may wait for a probe. Only on a far link does one outlast the last confirmation.
+func (w *world) probeWait() float64 {
+	if w.roundTrip < 200*time.Millisecond {
+		return 0
+	}
+	return 2
+}

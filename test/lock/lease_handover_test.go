@@ -197,7 +197,7 @@ func TestAcquire_DoesNotContendWithItsOwnProcess(t *testing.T) {
 		require.Equal(t, before, w.mems[0].Commands())
 
 		require.ErrorIs(t, errOf(a.Acquire(t.Context(), "x", redlock.WithWait(5*time.Second))), redlock.ErrHeld)
-		require.LessOrEqual(t, w.mems[0].Commands()-before, 10, "a poll every 667 ms, and the entry's removal")
+		require.LessOrEqual(t, w.mems[0].Commands()-before, 14, "a poll every 667 ms, a probe every 1.3 s, and the entry's removal")
 		require.NoError(t, held.Release(t.Context()))
 	})
 }

@@ -94,7 +94,7 @@ func TestSemaphore_FailsWithErrHeldWhileFull(t *testing.T) {
 					w.settle()
 					s, began := redlock.NewSemaphore(l, "s", permits), time.Now()
 					_, err := s.TryAcquire(w.ctx)
-					w.within(1, time.Since(began), "a refusal")
+					w.within(1+w.probeWait(), time.Since(began), "a refusal")
 					require.ErrorIs(t, err, redlock.ErrHeld)
 					q := requireAs[*redlock.QuorumError](t, err)
 					require.Equal(t, "s", q.Name)

@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
@@ -78,6 +79,8 @@ func TestRelease_WakesEveryKind(t *testing.T) {
 			w.join(i, l, k)
 			time.Sleep(time.Duration(i) * 430 * time.Millisecond)
 			w.sentBy(l)
+			confirmed := locktest.NodesOf(l).Voters[0].Confirmed().AsOf.Mono
+			isProbeDue := clock.Quick(locktest.NodesOf(l).Clock).Mono-confirmed > 1500*time.Millisecond
 
 			freed := w.release(held)
 			took, limit := w.lastGrant().Sub(freed), 2.0 // the release and the wake-up, and the round
@@ -88,7 +91,10 @@ func TestRelease_WakesEveryKind(t *testing.T) {
 			case polled && w.roundTrip <= node.NearLink:
 				limit++ // there one batch is in flight at a time, and a poll fell due just then
 			}
-			w.within(limit, took, "from the release to the grant")
+			if isProbeDue {
+				limit += 3 // the confirmation may run out between two polls
+			}
+			w.within(limit+w.probeWait(), took, "from the release to the grant")
 		}
 	})
 }

@@ -330,6 +330,9 @@ func TestASlowNodeIsDownOnceAndGetsNoAcquires(t *testing.T) {
 		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrNoQuorum)
 		require.Zero(t, time.Since(began))
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum, "the delete is sent, but answered late")
+		if locktest.NodesOf(l).Voters[0].Config().Kind == trust.Address {
+			time.Sleep(3 * slowReply) // the delete may wait for a probe
+		}
 
 		before, _ := d.mems[0].Connections()
 		for range 200 {

@@ -161,6 +161,7 @@ func TestEndpoint_ClientThatSealedTheSuccessorRefusesTheOldMaster(t *testing.T) 
 		locktest.TimeToAcquire(t, p.A, "warm")
 
 		// A seals the successor, but gets no vote there.
+		synctest.Wait() // probes that begin at the same instant have no order
 		p.Promote()
 		p.One.Lead(p.Heir)
 		p.Old.Reset()
@@ -173,6 +174,7 @@ func TestEndpoint_ClientThatSealedTheSuccessorRefusesTheOldMaster(t *testing.T) 
 		require.NoError(t, err)
 
 		// A's address leads back to the old master, which must not count while B holds the lock.
+		synctest.Wait()
 		p.One.Lead(p.Old)
 		p.Heir.Reset()
 		_, err = p.A.TryAcquire(t.Context(), "x")

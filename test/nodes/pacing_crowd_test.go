@@ -30,6 +30,9 @@ const crowdOfClients = 1000
 
 func showCrowd(m *memnode.Node) { m.ShowLockers(crowdOfClients) }
 
+// showSmallCrowd shows a crowd that dials again after hedge.CrowdPause. A larger one takes longer.
+func showSmallCrowd(m *memnode.Node) { m.ShowLockers(5 * hedge.CrowdSize) }
+
 // accepted returns how many connections the servers have accepted.
 func (d farDeployment) accepted() (sum int) {
 	d.each(func(m *memnode.Node) {
@@ -214,7 +217,7 @@ func TestCrowd_TheFirstLockAfterAnOutage(t *testing.T) {
 			t.Run(fmt.Sprint(length, " ", name), func(t *testing.T) {
 				t.Parallel()
 				eachBlackout(t, func(t *testing.T, d farDeployment, b blackout) {
-					d.each(func(m *memnode.Node) { m.ShowLockers(hedge.CrowdSize * 5) }) // a larger crowd takes longer to dial
+					d.each(showSmallCrowd)
 					longest := slices.Max(timesToLock(t, d, b, length, holdsLease))
 					t.Log("the first lock after", longest)
 					require.LessOrEqual(t, longest, afterABackoff)

@@ -8,7 +8,7 @@ import (
 )
 
 // This file follows by when a Locker needs an answer. A lease counts from when its renewal is due until that succeeds, or the
-// lease ends.
+// lease ends, and at least for CrowdPause. So a short lease always counts: it has no time to win a node back once it needs it.
 
 // recordedEvery is the longest time between two records of a renewal that the scheduler repeats. Lease.Extend is recorded once.
 const recordedEvery = 1250 * time.Millisecond
@@ -18,6 +18,7 @@ type deadline struct {
 	mu         sync.Mutex
 	end        time.Duration // monotonic
 	recordedAt time.Duration // monotonic
+	isAwaited  bool          // that renewal has not succeeded
 	isSet      bool
 	grace      time.Duration
 	isExiting  bool
@@ -31,9 +32,10 @@ func (d *Demand) RecordRenewal(end, now time.Duration) {
 
 	// A lease that is not recorded again may have been released, so its place goes to the next.
 	isOutdated := now-l.recordedAt >= recordedEvery
-	if !l.isSet || isOutdated || end <= l.end {
+	if !l.isAwaited || isOutdated || end <= l.end {
 		l.end = end
 		l.recordedAt = now
+		l.isAwaited = true
 		l.isSet = true
 	}
 }
@@ -42,7 +44,7 @@ func (d *Demand) RecordRenewal(end, now time.Duration) {
 func (d *Demand) RecordRenewed(end time.Duration) {
 	d.deadline.mu.Lock()
 	defer d.deadline.mu.Unlock()
-	d.deadline.isSet = d.deadline.isSet && d.deadline.end != end
+	d.deadline.isAwaited = d.deadline.isAwaited && d.deadline.end != end
 }
 
 // SetGrace records that the holders stop their work so long before a lease ends, as "redlock run" does.
@@ -73,5 +75,6 @@ func (d *Demand) leaseLeft() (left time.Duration, isDue bool) {
 	if l.isExiting {
 		return 0, true
 	}
-	return l.end - l.grace - now, l.isSet && now < l.end
+	isRecent := l.isSet && now-l.recordedAt < CrowdPause
+	return l.end - l.grace - now, isRecent || l.isAwaited && now < l.end
 }

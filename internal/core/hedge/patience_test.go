@@ -151,9 +151,13 @@ func TestDeadline_LastsUntilTheRenewalSucceedsOrTheLeaseEnds(t *testing.T) {
 
 		end := record()
 		d.RecordRenewed(end + time.Second)
+		time.Sleep(CrowdPause)
 		require.True(t, isDue(), "that was another lease")
 		d.RecordRenewed(end)
 		require.False(t, isDue())
+
+		d.RecordRenewed(record())
+		require.True(t, isDue(), "a short lease is due again soon")
 	})
 }
 

@@ -90,13 +90,15 @@ func (p *Pipeline) LookedUp(err error, now clock.Moment) []Result {
 	p.trust.EndLookup(p.lookupBegan, err)
 
 	// A failed lookup costs nothing while the last confirmation lasts. A slow one that began before the call is followed by another.
+	// But no lookup would be late enough for a call from before the user's clock was set back.
 	first := p.firstSendable()
-	isTooEarly := err == nil && (first == nil || first.askedAt.Mono > p.lookupBegan.Mono)
+	isTooEarly := err == nil && (first == nil || first.askedAt.Mono > p.lookupBegan.Mono && first.askedAt.Mono <= now.Mono)
 	if !p.serves() || !p.mustAwaitConfirmation(now) || isTooEarly {
 		p.endStall()
 		return nil
 	}
 
+	p.Deployment.noteLostConn(p.queue)
 	err = p.trust.RejectUnconfirmed(err)
 	return p.reject(err, now, nil)
 }

@@ -173,12 +173,19 @@ func (d *Deployment) endIdleness(calls ...*Call) {
 	}
 }
 
+// noteLostConn records that the Locker is idle if only its own calls have found that a connection is lost.
+func (d *Deployment) noteLostConn(calls []*Call) {
+	if len(calls) > 0 && !slices.ContainsFunc(calls, (*Call).showsUse) {
+		d.RecordIdle()
+	}
+}
+
 // noteUse keeps the Locker's idleness up to date when b has returned with err. A comparison of the lists may meet a hang-up
 // before the watch does. And another node may have hung up since the calls of this one were submitted.
 func (p *Pipeline) noteUse(b *Batch, err error) {
 	d := p.Deployment
-	if err != nil && len(b.out) > 0 && !slices.ContainsFunc(b.out, (*Call).showsUse) {
-		d.RecordIdle()
+	if err != nil {
+		d.noteLostConn(b.out)
 	}
 	d.endIdleness(b.out...)
 	d.endIdleness(p.queue...)

@@ -56,6 +56,7 @@ func (p *Pipeline) Confirm(c trust.Confirmation, now clock.Moment) (hasLeft bool
 	isElsewhere := outcome == trust.Confirmed && p.serves() && p.trust.IsOtherProcess()
 	hasLeft = outcome == trust.Moved || outcome == trust.NeedsConnection || isElsewhere
 	if hasLeft {
+		p.Deployment.noteLostConn(p.queue)
 		p.drop()
 	}
 	return hasLeft

@@ -143,7 +143,7 @@ func (a *Address) connect(ctx context.Context) (probe, error) {
 // accept confirms the master of p to the voter, and keeps its connection unless the voter takes that.
 func (a *Address) accept(ctx context.Context, p probe) {
 	// Other clients may not know that this server was replaced, and its seal looks valid to them (hazard H11).
-	if a.voter.Confirmed().Succeeds(p.Confirmation) { //mutant:LedBack false
+	if a.voter.Confirmed().Succeeds(p.Confirmation) { //mutant:LedBack,AnyReturn false
 		_ = a.makeSealStale(ctx, p.conn, p.ID) // this client has its own quarantine
 	}
 

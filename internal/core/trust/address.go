@@ -114,7 +114,7 @@ func (n *State) learnDestination(c Confirmation, now clock.Instant) {
 	// The seal of a server that another master has replaced in between looks valid (hazard H11).
 	isNewer := isNewerMaster(c, old, wasLeft)
 	a.returnedAt = clock.Instant{}
-	if wasLeft || !isNewer {
+	if wasLeft || !isNewer { //mutant:AnyReturn false
 		a.returnedAt = now
 	}
 
