@@ -154,9 +154,12 @@ func (m *costMeter) locker(w *world) *redlock.Locker {
 	numbers := make([]atomic.Int64, len(w.mems)) // of the last Register
 	l := w.linked(link{
 		carry: func(b batch) error {
-			m.calls.Add(int64(len(b.calls)))
 			for i := range b.calls {
-				if c := &b.calls[i]; c.Op == backend.Register && numbers[b.node].Swap(c.Number) == c.Number && c.Number != 0 {
+				c := &b.calls[i]
+				if c.Op != backend.Identify { // a clock paces the probes, whatever the grants: TestBudget bounds them
+					m.calls.Add(1)
+				}
+				if c.Op == backend.Register && numbers[b.node].Swap(c.Number) == c.Number && c.Number != 0 {
 					m.polls.Add(1)
 				}
 			}

@@ -61,6 +61,7 @@ var serverBudget = []ceiling{
 	{nil, anyOf(restingLoad), nil, rate{1, 15}},
 	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 115}},
 	{quorums, leaseLoads, lateFaults, rate{1.1, 10}},
+	{addresses, leaseLoads, slowFaults, rate{3.3, 10}}, // both the renewal and its probe are tried again every 500 ms
 	{nil, leaseLoads, slowFaults, rate{2.5, 10}},
 	{nil, leaseLoads, failovers, rate{2, 25}},
 

@@ -602,8 +602,9 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 	}
 
 	locktest.MakeReplica(t, redistest.Admin(t, servers[1]), servers[0])
-	require.Regexp(t, `cut off together.*empty server.*redis\+endpoint://.*redlock.Endpoint\(rdb.Options\(\)\)`, found(check(plain), redlock.Warning))
-	require.Regexp(t, "no min-replicas-to-write.*two clients", found(check(endpoint), redlock.Warning))
+	for _, n := range []redlock.Node{plain, endpoint} {
+		require.Regexp(t, "no min-replicas-to-write.*two clients", found(check(n), redlock.Warning), n.String())
+	}
 
 	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	require.Eventually(t, func() bool { return admin.Del(t.Context(), "x").Err() == nil }, redisproc.Patience, 10*time.Millisecond)

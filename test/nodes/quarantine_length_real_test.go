@@ -214,7 +214,7 @@ func playOrigins(t *testing.T, released, present string) {
 	s.await(old, "master_link_status", "up")
 
 	on(present, "a", heir).acquire()
-	require.Contains(t, heir.Get(t.Context(), "redlock:seal:lock:").Val(), "|+0|")
+	require.Contains(t, heir.Get(t.Context(), "redlock:seal:lock:").Val(), "|0|"+infoOf(heir, "master_replid"), "a seal without a quarantine")
 	on(released, "a", heir).gets("held", "acquire")
 	on(released, "b", heir).gets("ok", "acquire")
 	on(present, "b", heir).gets("held", "acquire")
