@@ -244,6 +244,16 @@ func scenarioBackToAncestor(t *testing.T) string { return findBackOnOldMaster(t,
 // scenarioBackToOlderProcess: the two servers have no history in common.
 func scenarioBackToOlderProcess(t *testing.T) string { return findBackOnOldMaster(t, false) }
 
+// scenarioProbeOfAncestor: as scenarioBackToAncestor, but the client's connection stays open, so that a probe finds the old master.
+func scenarioProbeOfAncestor(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := movedOn(t, true)
+		p.One.Lead(p.Old)
+		violation = locktest.FindSecondHolder(t, p.A, held)
+	})
+	return violation
+}
+
 // scenarioNewcomerOnAncestor: a probe has shown one client that the address leads back. A newcomer cannot know that.
 func scenarioNewcomerOnAncestor(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {

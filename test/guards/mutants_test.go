@@ -99,7 +99,7 @@ var mutantCases = []mutantCase{
 	{m: "RenewsOnCopy", hazard: "H12", name: "a renewal counts on a copy while the original may grant the lock", scenario: scenarioRenewalOnCopy},
 	{m: "RenewsOnBystander", hazard: "H12", name: "a renewal counts on a copy that was followed while it refused writes", scenario: scenarioRenewalOnBystander},
 	{m: "LedBack", hazard: "H11", name: "an old master keeps its seal when a probe leads back to it", scenario: scenarioNewcomerOnAncestor},
-	{m: "AnyReturn", hazard: "H11", name: "a master votes at once when the address leads back to it", scenario: scenarioNewcomerOnAncestor},
+	{m: "AnyReturn", hazard: "H11", name: "a master votes at once when the address leads back to it", scenario: scenarioProbeOfAncestor},
 	{m: "MarkedIsShort", hazard: "H12", name: "a replaced master gets the short quarantine when the address leads back", scenario: scenarioMarkedServer},
 	{m: "NewerMarked", hazard: "H11", name: "a client with a stale name makes the seal of the right server stale", scenario: scenarioStaleHostMarks},
 	{m: "StrangerMarks", hazard: "H44", name: "a client that is led to a stranger makes the seal of the right server stale", scenario: scenarioYoungStranger},

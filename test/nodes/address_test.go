@@ -1,6 +1,8 @@
 package nodes_test
 
 import (
+	"context"
+	"fmt"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -270,4 +272,59 @@ func TestSpareConnectionsLeaveRoomForClients(t *testing.T) {
 		_, err := locktest.OverServers(t, servers).Acquire(t.Context(), strconv.Itoa(i), redlock.WithWait(10*time.Second))
 		require.NoError(t, err)
 	}
+}
+
+// The name of one host leads to the right server and to a younger stranger in turn.
+func TestAddress_AHostThatMeetsSeveralServersStopsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t)
+		time.Sleep(time.Minute)
+		stranger := memnode.New("stranger", nil)
+
+		var err error
+		for range 4 {
+			for _, server := range []*memnode.Node{p.Old, stranger} {
+				p.One.Lead(server)
+				for range 5 {
+					err = p.A.Do(t.Context(), "a", func(context.Context) error { return nil }, redlock.WithWait(0))
+					time.Sleep(time.Second)
+					require.Less(t, locktest.TimeToAcquire(t, p.B, "b"), time.Second)
+				}
+			}
+		}
+		require.ErrorIs(t, err, redlock.ErrConfig)
+	})
+}
+
+func TestAddress_CheckSaysWhatToDoAboutASilentReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t).Replicate()
+		p.Old.Cut(true)
+		time.Sleep(2 * trust.MaxSilence)
+		require.Contains(t, found(p.A.Check(t.Context())[0], redlock.Problem), "resume or restart that replica")
+	})
+}
+
+// At the default TTL, a lease at a plain server does not survive this delay (docs/design/connections.md).
+func TestAddress_ALongerTTLSurvivesSlowerAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := farDeployment{mems: locktest.MemNodes(1)}
+		l := locktest.OverMem(t, d.mems, locktest.NoLog, redlock.WithMaxTTL(highTTL))
+		require.NoError(t, l.Init(t.Context()))
+
+		var leases []*redlock.Lease
+		for i := range phases {
+			lease, err := l.Acquire(t.Context(), fmt.Sprint("job", i), redlock.WithTTL(highTTL))
+			require.NoError(t, err)
+			leases = append(leases, lease)
+			time.Sleep(highTTL / 3 / phases)
+		}
+
+		d.slowDown(2400 * time.Millisecond)
+		time.Sleep(3 * time.Minute)
+		for _, lease := range leases {
+			require.NoError(t, lease.Err())
+		}
+		d.slowDown(0)
+	})
 }

@@ -103,6 +103,20 @@ func TestCrowd_ConnectionsStandInOnlyUntilTheFirstCount(t *testing.T) {
 	})
 }
 
+func TestCrowd_IdleConnectionsAreNoCrowdIfTheCountIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].ShowClients(5 * crowdOfClients)
+		mems[0].Refuse(backend.Eval, errors.New("NOPERM this user has no permissions to access one of the keys"))
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		for range 20 {
+			require.True(t, tryLock(t.Context(), l, "job"))
+			time.Sleep(time.Second)
+		}
+		require.False(t, isCrowded(l))
+	})
+}
+
 func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault blackout

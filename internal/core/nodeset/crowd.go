@@ -38,18 +38,20 @@ func (s *Set) countLockers(ctx context.Context) {
 		})
 
 		for _, i := range nodes {
-			if answers[i].Code != backend.OK {
+			switch a := &answers[i]; {
+			case a.Code == backend.OK:
+				period, lockers := a.Reply.Result.List[0], a.Reply.Result.List[1]
+				countedIn[i] = period.Integer
+				s.Voters[i].RecordLockers(int(lockers.Integer))
+			case a.Reply == nil: // a server that refuses the count in time is not overloaded
 				s.Voters[i].RecordMissedCount()
-				continue
 			}
-			period, lockers := answers[i].Reply.Result.List[0], answers[i].Reply.Result.List[1]
-			countedIn[i] = period.Integer
-			s.Voters[i].RecordLockers(int(lockers.Integer))
 		}
 	}
 }
 
-// possibleCrowds returns the nodes on which to count, and those on which that is impossible now. Of the votes of one Cluster, the first stands for all.
+// possibleCrowds returns the nodes on which to count, and those on which that is impossible now. Of the votes of one
+// Cluster, the first stands for all.
 func (s *Set) possibleCrowds() (nodes, down []int) {
 	seen := make(map[*hedge.Patience]bool)
 	for i, v := range s.Voters {
