@@ -39,11 +39,11 @@ func (ld *leaseDriver) askAgainAt() time.Duration {
 	return ld.state.AskAgainAt()
 }
 
-// extendTimeout returns how long a renewal may stay in flight. Rounds that take more than half of the period cannot keep a
-// lease, since each is dated by its start. Giving one up sooner would gain nothing: the next would wait behind it, and a
-// pipeline replaces a dropped connection by itself.
+// extendTimeout returns how long a renewal may stay in flight: for most of the two thirds of the period that it has, so that
+// it fails with its cause before the lease ends. Giving it up sooner would gain nothing. The next would wait behind it, perhaps
+// for a later confirmation, and a pipeline replaces a dropped connection by itself.
 func (ld *leaseDriver) extendTimeout() time.Duration {
-	return max(ld.l.settings.nodeTimeout, ld.state.Period()/2)
+	return max(ld.l.settings.nodeTimeout, ld.state.Period()/5*3)
 }
 
 // recordRenewal tells the nodes by when the round in flight needs their answers, if there is one. They wait less patiently

@@ -62,7 +62,7 @@ func TestALeaseLivesThroughASlowMinute(t *testing.T) {
 		"and far slower": func(_ *testing.T, d farDeployment, l *redlock.Locker, _ *redlock.Lease) {
 			delay := 3 * slowReply
 			if c := locktest.NodesOf(l).Voters[0].Config(); c.Kind == trust.Address && c.Lag == 0 {
-				delay = 1400 * time.Millisecond // each renewal waits for a probe, and perhaps for the end of the one before
+				delay = 1500 * time.Millisecond // each renewal waits for a probe, and perhaps for the end of the one before
 			}
 			d.slowDown(delay)
 			time.Sleep(time.Minute)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -114,11 +115,26 @@ func (p *Pipeline) replyTime() time.Duration {
 	return min(max(p.Timeout, p.pace.lastTrip), trust.ConfirmationTTL/3)
 }
 
+// isNextLookupDue reports whether another lookup follows at once on the one that has ended. A renewal that has waited for a slow
+// one may have left before its end, and so without beginning the lookup that the next renewal needs.
+func (p *Pipeline) isNextLookupDue(now clock.Moment) bool {
+	return p.serves() && slices.ContainsFunc(p.out, (*Batch).renews) && p.isConfirmDue(now)
+}
+
 // lookUp performs a WantConfirm.
 func (v *Voter) lookUp() {
-	err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.pipeline.Timeout)
-	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.LookedUp(err, now) })
-	v.Notify()
+	for isDue := true; isDue; {
+		err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.pipeline.Timeout)
+		v.update(func(p *Pipeline, now clock.Moment) []Result {
+			failed := p.LookedUp(err, now)
+			isDue = p.isNextLookupDue(now)
+			if isDue {
+				p.beginConfirmation(now)
+			}
+			return failed
+		})
+		v.Notify()
+	}
 }
 
 // askOldMasters asks the replaced masters whether they have stepped down, at most once a second.
