@@ -372,3 +372,26 @@ func scenarioMuteSuccessor(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioBusyOriginal: the address moves to a younger server that has a copy of the keys, while the original runs a long script.
+// The original will grant the lock again, once the key has expired there.
+func scenarioBusyOriginal(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewAddress(t)
+		held, err := p.A.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+
+		p.Heir.Restore(p.Old.Snapshot())
+		p.Old.RefuseAll(errors.New("BUSY Redis is busy running a script"))
+		p.One.Lead(p.Heir)
+		time.Sleep(trust.ConfirmationTTL + 200*time.Millisecond)
+
+		for range 3 {
+			isRenewed := held.Extend(t.Context(), locktest.DefaultTTL) == nil
+			violation = cmp.Or(violation, violationIf(isRenewed, "a renewal counted on the copy, while the original runs on"))
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+	return violation
+}

@@ -97,6 +97,7 @@ var mutantCases = []mutantCase{
 	{m: "FailedProbe", hazard: "H12", name: "a probe that fails confirms the server", scenario: scenarioUnreachableHeir},
 	{m: "NoSlack", hazard: "H12", name: "a probe lasts for longer than the margin of the short quarantine", scenario: scenarioMoveToEmptyServer},
 	{m: "RenewsOnCopy", hazard: "H12", name: "a renewal counts on a copy while the original may grant the lock", scenario: scenarioRenewalOnCopy},
+	{m: "BusyOriginal", hazard: "H12", name: "an original that is busy with a script passes for stopped", scenario: scenarioBusyOriginal},
 	{m: "RenewsOnBystander", hazard: "H12", name: "a renewal counts on a copy that was followed while it refused writes", scenario: scenarioRenewalOnBystander},
 	{m: "LedBack", hazard: "H11", name: "an old master keeps its seal when a probe leads back to it", scenario: scenarioNewcomerOnAncestor},
 	{m: "AnyReturn", hazard: "H11", name: "a master votes at once when the address leads back to it", scenario: scenarioProbeOfAncestor},

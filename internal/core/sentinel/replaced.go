@@ -2,7 +2,9 @@ package sentinel
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -32,19 +34,32 @@ func (a *Address) outrank(old trust.Outranked) {
 	a.wg.Go(func() {
 		defer conn.Close()
 
-		runsOn := false
 		if old.IsReplaced {
 			err = a.makeSealStale(ctx, conn, old.ID)
 		} else {
-			var r *backend.Reply
-			r, err = identify(ctx, conn, timeout)
-			runsOn = err == nil && (!r.HasFacts() || isMaster(r, old.ID)) // one that is busy with a script shows nothing
+			err = checkStopped(ctx, conn, old.ID, timeout)
 		}
 
-		if !runsOn && !diag.IsTimeout(err) { // a silent server may still answer other clients
+		if !errors.Is(err, errRunsOn) && !diag.IsTimeout(err) { // a silent server may still answer other clients
 			a.voter.EndOutranking(old.ID)
 		}
 	})
+}
+
+var errRunsOn = errors.New("the old server may still grant locks")
+
+// checkStopped returns errRunsOn if the server id may still be a master at the other end of conn.
+func checkStopped(ctx context.Context, conn backend.Conn, id string, timeout time.Duration) error {
+	r, err := identify(ctx, conn, timeout)
+	if err == nil && (isBusy(r) || isMaster(r, id)) {
+		return errRunsOn
+	}
+	return err
+}
+
+// isBusy reports whether r, a reply to Identify, is from a server that shows nothing, as while it runs a long script.
+func isBusy(r *backend.Reply) bool {
+	return !r.HasFacts() //mutant:BusyOriginal false
 }
 
 // isMaster reports whether r, a reply to Identify, is from the server id, and that is a master.
@@ -52,8 +67,8 @@ func isMaster(r *backend.Reply, id string) bool {
 	return r.HasFacts() && r.Master && trust.ServerID(r.Facts) == id
 }
 
-// makeSealStale marks the seal of the replaced server id as stale, over conn. It does nothing in a
-// client that writes no seals, as before its first request for a lock, or in a mode that has no quarantine to trigger.
+// makeSealStale marks the seal of the replaced server id as stale, over conn, or returns errRunsOn. It does
+// nothing in a client that writes no seals, as before its first request for a lock, or in a mode that has no quarantine to trigger.
 func (a *Address) makeSealStale(ctx context.Context, conn backend.Conn, id string) error {
 	spec := a.voter.Spec()
 	if !a.voter.Config().Deployment.IsSealingEnabled() || !seal.HasQuarantine(spec.Mode) { //mutant:SealLeft true
@@ -68,6 +83,10 @@ func (a *Address) makeSealStale(ctx context.Context, conn backend.Conn, id strin
 		err := hedge.Call(ctx, conn, a.voter.Config().Timeout, []backend.Call{write, {Op: backend.Identify}}, r[:])
 		if err != nil {
 			return err
+		}
+
+		if isBusy(&r[1]) {
+			return errRunsOn
 		}
 
 		// A proxy may have moved the connection to the successor. A replica needs no stale seal, since a promotion
@@ -86,5 +105,5 @@ func (a *Address) makeSealStale(ctx context.Context, conn backend.Conn, id strin
 		write.Expect = r[0].Seal
 		write.Value = strings.TrimSuffix(r[0].Seal, got.Replid) + trust.ReplacedID
 	}
-	return nil
+	return errRunsOn
 }
