@@ -109,11 +109,21 @@ func TestCrowd_IdleConnectionsAreNoCrowdIfTheCountIsRefused(t *testing.T) {
 		mems[0].ShowClients(5 * crowdOfClients)
 		mems[0].Refuse(backend.Eval, errors.New("NOPERM this user has no permissions to access one of the keys"))
 		l := locktest.OverMem(t, mems, locktest.NoLog)
-		for range 20 {
-			require.True(t, tryLock(t.Context(), l, "job"))
-			time.Sleep(time.Second)
+		lockFor := func(seconds int) {
+			for range seconds {
+				tryLock(t.Context(), l, "job")
+				time.Sleep(time.Second)
+			}
 		}
+
+		lockFor(20)
 		require.False(t, isCrowded(l))
+
+		mems[0].Hang()
+		lockFor(20)
+		mems[0].Resume()
+		lockFor(20)
+		require.False(t, isCrowded(l), "after a count that got no answer")
 	})
 }
 

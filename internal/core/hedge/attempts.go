@@ -62,6 +62,7 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 				// The failure of a later attempt ends nothing: a server that refuses new connections may still answer
 				// the first.
 				if firstHasEnded := o.attempt == 0 && !o.late; firstHasEnded {
+					a.Pace.recordFailure(o.err)
 					return o.value, o.err
 				}
 				if o.attempt == newest {

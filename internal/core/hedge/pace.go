@@ -3,6 +3,8 @@ package hedge
 import (
 	"sync"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file spaces out the attempts of one activity on a server with few clients. They cannot overload it, so the pauses
@@ -106,4 +108,15 @@ func (p *Pace) recordAnswer(trip, timeout time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.backlog.record(trip)
+}
+
+// recordFailure records that a request of the activity has ended with err.
+func (p *Pace) recordFailure(err error) {
+	if !diag.IsTimeout(err) {
+		return
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backlog.recordTimeout()
 }

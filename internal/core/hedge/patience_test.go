@@ -2,6 +2,7 @@ package hedge
 
 import (
 	"context"
+	"io"
 	"os"
 	"sync"
 	"testing"
@@ -90,6 +91,19 @@ func TestPatience_GrowsWithTheBacklogOfACrowdedServer(t *testing.T) {
 		require.LessOrEqual(t, waitAfter(backlog, nil), CrowdPause, "nor has a stall")
 		require.GreaterOrEqual(t, waitAfter(backlog, nil), Jitter(1).Shorten(2*backlog))
 		require.LessOrEqual(t, waitAfter(nodeTimeout, nil), CrowdPause)
+
+		require.LessOrEqual(t, waitAfter(backlog, nil), CrowdPause)
+		require.LessOrEqual(t, waitAfter(backlog, io.EOF), CrowdPause, "a broken connection shows none")
+		require.GreaterOrEqual(t, waitAfter(Overtime, os.ErrDeadlineExceeded), Jitter(1).Shorten(2*backlog))
+
+		// The backlog is remembered for as long as the dials time out.
+		timeOut := func(context.Context) (struct{}, error) { return struct{}{}, os.ErrDeadlineExceeded }
+		for range 2 * paceMemory / Overtime {
+			time.Sleep(Overtime)
+			_, err := Do(t.Context(), Attempts[struct{}]{Try: timeOut, Timeout: nodeTimeout, Pace: pace, Group: new(sync.WaitGroup)})
+			require.Error(t, err)
+		}
+		require.GreaterOrEqual(t, pace.newWait(0, nodeTimeout).crowded(), Jitter(1).Shorten(2*backlog))
 	})
 }
 

@@ -72,6 +72,8 @@ func (w *Watchdog) RecordSend() {
 func (w *Watchdog) RecordReply(trip time.Duration, err error) {
 	if err == nil {
 		w.pace.recordAnswer(trip, w.timeout)
+	} else {
+		w.pace.recordFailure(err)
 	}
 
 	w.mu.Lock()

@@ -56,7 +56,11 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	}
 	if p.trust.Sharing().HasCompany {
 		cannotWait := p.mustAwaitConfirmation(now) && p.spareTime() <= 0
-		return cannotWait || p.hasOldOwnProbe(now)
+
+		// The probes of a whole fleet would keep a late server late. Only a lease needs one ahead of time.
+		mayBeEarly := !p.isLate() || p.Patience.Demand().Need() == hedge.Holding
+		isOwnDue := mayBeEarly && p.hasOldOwnProbe(now)
+		return cannotWait || isOwnDue
 	}
 
 	// A failed lookup of the master leaves the confirmation as it is, so confirmAt spaces out the retries.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
@@ -45,6 +46,8 @@ func (s *Set) countLockers(ctx context.Context) {
 				s.Voters[i].RecordLockers(int(lockers.Integer))
 			case a.Reply == nil: // a server that refuses the count in time is not overloaded
 				s.Voters[i].RecordMissedCount()
+			case diag.LacksRight(a.Err): // no count would ever replace an estimate
+				s.Voters[i].RecordLockers(0)
 			}
 		}
 	}
