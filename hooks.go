@@ -32,9 +32,10 @@ type Hooks struct {
 	NodeDown func(e NodeEvent)
 	// NodeUp is called when a node that was down is back. A Locker without calls and leases may notice that some seconds late.
 	NodeUp func(e NodeEvent)
-	// OtherServers is called when another client is found to use other servers. Only the servers that both use count
-	// from then on. It is also called when an address leads to several servers, or that of a Cluster or a Sentinel group
-	// to another deployment. It is called at most once a minute while the mismatch lasts.
+	// OtherServers is called when another client is found to use other servers. While that lasts, only the servers that
+	// both use count; if those are no quorum, the list that came later stops. It is also called when an address leads to
+	// several servers, or that of a Cluster or a Sentinel group to another deployment. It is called at most once a minute
+	// while the mismatch lasts.
 	OtherServers func(e OtherServersEvent)
 }
 

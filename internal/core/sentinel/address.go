@@ -59,7 +59,8 @@ type probe struct {
 // maxProbes is how many connections are opened in a row to see past a proxy that takes turns between servers.
 const maxProbes = 4
 
-var errBystander = errors.New("the address leads to another master, which refuses writes for lack of replicas (NOREPLICAS); make that server a replica, or give it one")
+var errBystander = errors.New("the address leads to a restarted or another master, which refuses writes for lack of replicas (NOREPLICAS); " +
+	"bring its replicas back, or make it a replica if it was replaced")
 
 // Confirm probes the address, and tries further connections beside one that is late.
 func (a *Address) Confirm(ctx context.Context, timeout time.Duration) error {
