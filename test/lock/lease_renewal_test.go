@@ -172,7 +172,9 @@ func TestRenewal_SurvivesARollingRestart(t *testing.T) {
 	for _, down := range []time.Duration{0, 2 * s, 4 * s, 6 * s, 8 * s} {
 		require.True(t, survivesRollingRestart(t, 10*s, down, 4*s), "down for %v: each is back while it backs the lease", down)
 	}
-	require.True(t, survivesRollingRestart(t, s, 600*time.Millisecond, 4*s), "each is back between two dials, while it backs the lease")
+	for range 30 { // the last renewal races with the question whether the old process runs on
+		require.True(t, survivesRollingRestart(t, s, 600*time.Millisecond, 4*s), "each is back between two dials, while it backs the lease")
+	}
 	// To the holder this looks like scenarioShorterTTL, where going on would make two holders.
 	require.False(t, survivesRollingRestart(t, s, 2*s, 4*s), "down for longer than the TTL, and the next one within the quarantine")
 }

@@ -93,6 +93,7 @@ func (p *Pipeline) takeNotices() {
 			p.reports.add(Event{Moved: true})
 			p.reports.askOldMaster()
 		case trust.MasterOutranked:
+			p.isOutranking = true
 			p.reports.add(Event{outranked: notice.Outranked})
 		case trust.OthersAffected:
 			p.reports.wakeOthers = true

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/trust"
@@ -42,6 +44,18 @@ func (v *Voter) ConfirmBy(c trust.Confirmation, conn backend.Conn) (isTaken bool
 
 // EndOutranking is [trust.State.EndOutranking].
 func (v *Voter) EndOutranking(id string) { v.change(func(p *Pipeline) { p.trust.EndOutranking(id) }) }
+
+// ResumeRenewals is [Pipeline.ResumeRenewals].
+func (v *Voter) ResumeRenewals() { v.change((*Pipeline).ResumeRenewals) }
+
+// ResumeRenewals records that an outranked server has answered, or is late.
+func (p *Pipeline) ResumeRenewals() { p.isOutranking = false }
+
+// awaitsOutranking reports whether a renewal waits to hear of the outranked server. It would not count before, and after a restart
+// it may be the lease's last chance to win the node back.
+func (p *Pipeline) awaitsOutranking() bool {
+	return p.isOutranking && !p.isVoterClosing && slices.ContainsFunc(p.queue, func(c *Call) bool { return c.Op == backend.Extend })
+}
 
 // Confirm records the result of a lookup, and reports whether it has given up the connection.
 func (p *Pipeline) Confirm(c trust.Confirmation, now clock.Moment) (hasLeft bool) {

@@ -136,6 +136,8 @@ type Pipeline struct {
 	readWaitEnd time.Duration // monotonic: when a batch that waits for the record reads it again; 0 if none waits
 	reads       reads         // of the probe record (shared.go)
 
+	isOutranking bool // the server before this one is being asked whether it runs on (awaitsOutranking)
+
 	// Whether the node is down for callers (isDownForCallers). markDown sets backoff when there is no usable connection,
 	// and MarkStalled when a dial or a connection is late and goes on. So the node can be down for callers in any phase.
 	// Only markUp and endIdleDials clear backoff and failure.

@@ -55,6 +55,8 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return p.beginConfirmation(now)
 	case p.mustAwaitConfirmation(now) && !p.isVoterClosing: // during Close, releases are sent anyway, and no vote counts
 		return p.awaitRecord(now)
+	case p.awaitsOutranking():
+		return Step{}
 	}
 
 	b, cancelled := p.buildBatch(due, now)

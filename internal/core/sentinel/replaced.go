@@ -23,15 +23,16 @@ const maxStaleWrites = 3
 
 // outrank finds out in the background whether old still grants locks, over its spare, and stops that if it is replaced.
 func (a *Address) outrank(old trust.Outranked) {
-	ctx := hedge.Patient(context.Background())
-	timeout := a.voter.Config().Timeout
-	conn, err := a.spares.lend(ctx, old.ID, timeout)
-	if err != nil {
-		a.voter.EndOutranking(old.ID) // nothing tells this from a restart
-		return
-	}
-
 	a.wg.Go(func() {
+		defer a.voter.ResumeRenewals()
+		ctx := hedge.WithOvertime(context.Background(), func(error) { a.voter.ResumeRenewals() })
+
+		timeout := a.voter.Config().Timeout
+		conn, err := a.spares.lend(ctx, old.ID, timeout)
+		if err != nil {
+			a.voter.EndOutranking(old.ID) // nothing tells this from a restart
+			return
+		}
 		defer conn.Close()
 
 		if old.IsReplaced {

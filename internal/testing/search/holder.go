@@ -130,6 +130,7 @@ func (h *holder) apply(e holderEvent) (output holderOutput) {
 		h.answerAll(h.node.MarkStalled(os.ErrDeadlineExceeded, h.now()))
 	}
 	h.node.TakeEvents()
+	h.node.ResumeRenewals() // the address never moves, so there is no old server to ask
 	return output
 }
 
