@@ -23,8 +23,8 @@ func (v *Voter) Confirm(c trust.Confirmation) {
 // ConfirmBy is Confirm for a probe. If the Voter must leave its server, it goes on with the probe's connection, since the next dial
 // may not get there. It returns whether it has taken conn.
 func (v *Voter) ConfirmBy(c trust.Confirmation, conn backend.Conn) (isTaken bool) {
-	v.change(func(p *Pipeline) {
-		hasLeft := p.Confirm(c, clock.Quick(v.clock))
+	v.update(func(p *Pipeline, now clock.Moment) []Result { // unlike change, it reports an outranked server at once
+		hasLeft := p.Confirm(c, now)
 
 		// Whatever has swallowed an earlier attempt may also have dropped the idle connection. A lease may not have the time to find out.
 		hasOvertaken := p.confirming && c.AsOf.Mono-p.lookupBegan.Mono >= p.Timeout
@@ -38,7 +38,9 @@ func (v *Voter) ConfirmBy(c trust.Confirmation, conn backend.Conn) (isTaken bool
 			v.second = dialled{conn: conn, began: c.AsOf}
 			v.secondDrops = p.drops
 		}
+		return nil
 	})
+	v.Notify()
 	return isTaken
 }
 

@@ -263,6 +263,7 @@ func (p *Pipeline) wakeAt(now clock.Moment) (time.Duration, bool) {
 	case len(p.out) > 0 || p.isVoterClosing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
 	case p.phase == phaseDown:
 		return p.retryAt, true
+	case p.awaitsOutranking(): // ResumeRenewals will wake it
 	case p.readWaitEnd != 0:
 		return p.readWaitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
@@ -460,5 +461,6 @@ func (p *Pipeline) extraWait(now clock.Moment) time.Duration {
 func (p *Pipeline) awaitsStep(now clock.Moment) bool {
 	unconfirmed := p.confirming && p.mustAwaitConfirmation(now)
 	aboutToRedial := p.isEndingConn && len(p.out) == 0
-	return p.isConnecting() || unconfirmed || aboutToRedial
+	awaitsOthers := unconfirmed || p.awaitsOutranking()
+	return p.isConnecting() || awaitsOthers || aboutToRedial
 }
