@@ -81,7 +81,7 @@ func TestCrowd_ALockerNoticesTheFleetThatStartsBehindIt(t *testing.T) {
 }
 
 // A fleet that starts at once overloads its server before it is counted, and would never stop.
-func TestCrowd_ConnectionsStandInOnlyUntilTheFirstCount(t *testing.T) {
+func TestCrowd_ConnectionsStandInOnlyUntilTheFleetIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		mems[0].ShowClients(5 * crowdOfClients)
@@ -97,7 +97,8 @@ func TestCrowd_ConnectionsStandInOnlyUntilTheFirstCount(t *testing.T) {
 		require.True(t, tryLock(t.Context(), l, "job"))
 
 		require.True(t, isCrowdedAfter(mems[0].Hang), "without a count")
-		require.False(t, isCrowdedAfter(mems[0].Resume), "after a count")
+		require.True(t, isCrowdedAfter(mems[0].Resume), "after one count, which others may not have joined yet")
+		require.False(t, isCrowdedAfter(func() {}), "after a second count")
 		require.False(t, isCrowdedAfter(mems[0].Hang), "after a count, and one that has failed")
 		mems[0].Resume()
 	})
@@ -122,7 +123,7 @@ func TestCrowd_IdleConnectionsAreNoCrowdIfTheCountIsRefused(t *testing.T) {
 		mems[0].Hang()
 		lockFor(20)
 		mems[0].Resume()
-		lockFor(20)
+		lockFor(40)
 		require.False(t, isCrowded(l), "after a count that got no answer")
 	})
 }

@@ -28,7 +28,7 @@ type crowd struct {
 	from        int           // how many Lockers make its server crowded
 	size        int           // the largest recent count of Lockers
 	largeAt     time.Duration // monotonic: when that was counted
-	isCounted   bool          // size is no estimate
+	isCounted   bool          // a count has succeeded
 }
 
 // RecordConnections records how many connections a server of the node has, and whether it is reached without TLS.
@@ -64,7 +64,10 @@ func (p *Patience) RecordLockers(lockers int, now time.Duration) {
 	defer c.mu.Unlock()
 
 	// After a failover the first clients find only a part of the crowd, so a lower count replaces only an old one.
-	if lockers >= c.size || now-c.largeAt >= crowdMemory || !c.isCounted {
+	switch {
+	case lockers < c.size && !c.isCounted:
+		c.largeAt = now - crowdMemory // the same goes for an overload, so an estimate lasts until the next count
+	case lockers >= c.size || now-c.largeAt >= crowdMemory:
 		c.size = lockers
 		c.largeAt = now
 	}
