@@ -17,13 +17,13 @@ func (s *Server) upgrade(ctx context.Context, binary string, args ...string) err
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
 
-	// A successful SHUTDOWN has no reply and looks like an error, so the error counts only if the process stays.
-	shutdownErr := send(ctx, s, "shutdown", "save")
+	// A successful SHUTDOWN has no reply and looks like an error, so the error counts only if the process stays. It is repeated,
+	// since a sentinel that reconfigures a server kills its connections, which looks the same.
 	if err := retry(ctx, func() error {
-		if s.PID() != 0 {
-			return errors.Join(fmt.Errorf("%s does not shut down", s.Addr()), shutdownErr)
+		if s.PID() == 0 {
+			return nil
 		}
-		return nil
+		return errors.Join(fmt.Errorf("%s does not shut down", s.Addr()), send(ctx, s, "shutdown", "save"))
 	}); err != nil {
 		return err
 	}
