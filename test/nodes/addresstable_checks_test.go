@@ -117,8 +117,12 @@ func (s *addressStage) lockOfEachBucket() (locks []string) {
 // requireSameServers waits until other sees a lease of holder on every node, and requires that other is then refused.
 // A grant alone would hide the loss of one vote.
 func (s *addressStage) requireSameServers(holder, other *addressClient, lock string, deadline time.Time) {
+	const leastTries = 10 // an acquire returns at its quorum, so even a healthy node's vote may come after the look
 	lease, err := s.acquireInSight(holder, other, lock)
-	for err != nil && time.Now().Before(deadline) {
+	for tries := 1; err != nil; tries++ {
+		if tries >= leastTries && time.Now().After(deadline) {
+			break
+		}
 		time.Sleep(loadStep)
 		lease, err = s.acquireInSight(holder, other, lock)
 	}

@@ -135,7 +135,12 @@ const (
 
 // start starts the cell as a subtest, in a network of its own.
 func (c addressCell) start(t *testing.T, playing *sync.WaitGroup, event string, play func(*addressStage), transport cellTransport, with company) {
-	startInPlace(t, playing, string(c.kind)+string(transport)+with.suffix+"/"+event, func(t *testing.T) {
+	places := 1
+	if c.kind == clusterKind && with != alone {
+		places = 2 // each of its many servers has that company, and twelve such cells starve two cores
+	}
+
+	startInPlaces(t, playing, places, string(c.kind)+string(transport)+with.suffix+"/"+event, func(t *testing.T) {
 		pods.Isolate(t, func() {
 			s := newAddressStage(t, c, transport, with)
 			defer s.assertOneHolder() // also if a client never recovers
