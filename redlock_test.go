@@ -148,7 +148,7 @@ func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time
 // just have entered the line.
 func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 	l := newMemLocker(t, memNodes(3))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	for range 20 {
 		lease, err := l.Acquire(t.Context(), "x")
@@ -185,7 +185,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 	c := &jumpClock{}
 	l := newMemLocker(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	var held []*Lease
 	for i := range 2 * schedule.TicksAtOnce {
@@ -226,7 +226,7 @@ func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
 func TestAReleasedLeaseBeginsNoExtend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newMemLocker(t, memNodes(3))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))

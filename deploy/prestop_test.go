@@ -88,7 +88,7 @@ func (c *chart) terminate(pod *pods.Pod, env ...string) {
 
 func (c *chart) startLoad() *lockLoad {
 	group := redlock.Sentinel(c.Options())
-	require.NoError(c.t, locktest.OverRealGroup(c.t, []redlock.Node{group}, locktest.NoLog).Init(c.t.Context()))
+	require.NoError(c.t, locktest.OverRealGroup(c.t, []redlock.Node{group}, locktest.NoLog).InitForce(c.t.Context()))
 	return startLoad(c.t, group)
 }
 

@@ -117,7 +117,7 @@ func startBoth(t *testing.T, n int, opts ...redlock.Option) *bothLanguages {
 	t.Helper()
 	b := &bothLanguages{T: t, py: startPython(t), servers: redistest.Start(t, n, redisproc.Options{})}
 	b.l = locktest.OverServers(t, b.servers, append(opts, quiet)...)
-	require.NoError(t, b.l.Init(t.Context()))
+	require.NoError(t, b.l.InitForce(t.Context()))
 	var addresses []string
 	for _, s := range b.servers {
 		addresses = append(addresses, s.Addr())
@@ -194,7 +194,7 @@ func TestPythonAndGoExcludeEachOther(t *testing.T) {
 	t.Run("a Sentinel group", func(t *testing.T) {
 		py, group := startPython(t), locktest.StartGroup(t)
 		b := &bothLanguages{T: t, py: py, l: locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(group)}, quiet)}
-		require.NoError(t, b.l.Init(t.Context()))
+		require.NoError(t, b.l.InitForce(t.Context()))
 		py.do(fmt.Sprintf("nodes = [redis.Sentinel([%q.split(':')]).master_for(%q)]", group.Addrs()[0], group.Name))
 
 		b.excludeEachOther("a")
@@ -328,7 +328,7 @@ var traps = map[string]func(t *testing.T, code string){
 	"`r.lock(\"lock:inv\", timeout=10)` on a Cluster": func(t *testing.T, code string) {
 		py, cluster := startPython(t), locktest.StartCluster(t, 3, 0)
 		b := &bothLanguages{T: t, py: py, l: locktest.OverCluster(t, cluster, 1, quiet)}
-		require.NoError(t, b.l.Init(t.Context()))
+		require.NoError(t, b.l.InitForce(t.Context()))
 		py.do(fmt.Sprintf("r = redis.RedisCluster.from_url('redis://%s'); mine = %s; assert mine.acquire()", cluster.Masters[0].Addr(), code))
 		b.hold("inv")
 		py.do("assert mine.owned()")

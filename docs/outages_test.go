@@ -151,7 +151,7 @@ func TestAFlushUnderSentinel_CostsTheShortQuarantineAfterTheManualsTimes(t *test
 		return measureQuarantine(t, "Sentinel", func(t *testing.T, s outageStage, _ *redlock.Locker) {
 			time.Sleep(connectAt)
 			locker := s.newLocker(t)
-			require.NoError(t, locker.Init(t.Context()))
+			require.NoError(t, locker.InitForce(t.Context()))
 			for range (flushAt - connectAt) / time.Second {
 				require.NoError(t, locker.Health(t.Context()).Err())
 				time.Sleep(time.Second)
@@ -332,7 +332,7 @@ func flushOne(t *testing.T, s outageStage, locker *redlock.Locker) {
 
 // flushEarly is a flush that is noticed by a client that has only just met the master.
 func flushEarly(t *testing.T, s outageStage, locker *redlock.Locker) {
-	require.NoError(t, locker.Init(t.Context()))
+	require.NoError(t, locker.InitForce(t.Context()))
 	synctest.Wait()
 	s.flushAll()
 }
@@ -382,7 +382,7 @@ func handOverAndStop(t *testing.T, s outageStage, locker *redlock.Locker) {
 // warmUp prepares the servers and uses them, so that a later quarantine is the event's and not that of the first start.
 func (s outageStage) warmUp(t *testing.T, locker *redlock.Locker) {
 	t.Helper()
-	require.NoError(t, locker.Init(t.Context()))
+	require.NoError(t, locker.InitForce(t.Context()))
 
 	// Some quarantines are shorter for a client that has known the master for a while, as a running service has.
 	for range 20 {

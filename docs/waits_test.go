@@ -163,7 +163,7 @@ func playWaits(t *testing.T, topology string, mode []redlock.Option, event func(
 			server.Delay(time.Millisecond)
 		}
 		processes := []*redlock.Locker{s.newLocker(t, mode...), s.newLocker(t, mode...)}
-		require.NoError(t, processes[0].Init(t.Context()))
+		require.NoError(t, processes[0].InitForce(t.Context()))
 		require.Empty(t, serveAll(t, processes, triesWith(0), 4), "tries fail even before the event")
 
 		synctest.Wait()
@@ -269,7 +269,7 @@ func TestAFlushOfAnotherDatabaseCostsNothing_OnRedis(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	node := redlock.Master(&redis.Options{Addr: server.Addr(), DB: 1})
 	l := locktest.OverRealGroup(t, []redlock.Node{node}, redlock.WithCacheMode(), locktest.NoLog)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	held, err := l.Acquire(t.Context(), "held")
 	require.NoError(t, err)
 

@@ -181,7 +181,7 @@ func TestRun_OutlastsATemporaryMisconfiguration(t *testing.T) {
 				m.RefuseAll(err)
 			}
 		}
-		require.NoError(t, locker().Init(t.Context()))
+		require.NoError(t, locker().InitForce(t.Context()))
 
 		// Three candidates campaign until the end of the test.
 		ctx, cancel := context.WithCancel(t.Context())

@@ -36,7 +36,7 @@ func TestFailoverOnRealServers(t *testing.T) {
 		return l
 	}
 	a, b := client(), client()
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 

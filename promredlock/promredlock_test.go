@@ -232,8 +232,8 @@ func TestNamesWithOddBytes(t *testing.T) {
 		m := promredlock.NewWithNames(func(name string) string { return name[:3] })
 		l := redlocktest.NewNamedNodes("a\"\n\\\xff", 1).NewLocker(t, redlock.WithHooks(m.Hooks()))
 		other := redlocktest.NewNamedNodes("a\"\n\\\xfe", 1).NewLocker(t) // the same label
-		require.NoError(t, l.Init(t.Context()))
-		require.NoError(t, other.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
+		require.NoError(t, other.InitForce(t.Context()))
 		m.Watch(l, other)
 
 		require.NoError(t, l.Do(t.Context(), `"\ü`, nothing))

@@ -43,7 +43,7 @@ func lockerOf(t *testing.T, address string, opts ...redlock.Option) *redlock.Loc
 func declared(t *testing.T) string {
 	addr := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
 	l := lockerOf(t, addr)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Close())
 	return addr
 }

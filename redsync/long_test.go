@@ -93,7 +93,7 @@ func withEachHolder(t *testing.T, test func(w *longLock)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &longLock{T: t, mems: locktest.MemNodes(3)}
-				require.NoError(t, locktest.OverMem(t, w.mems, redlock.WithKeyPrefix("")).Init(t.Context()))
+				require.NoError(t, locktest.OverMem(t, w.mems, redlock.WithKeyPrefix("")).InitForce(t.Context()))
 				w.holder = hold(w)
 				pass(time.Second)
 

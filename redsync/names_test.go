@@ -76,7 +76,7 @@ func TestNamesOnRealServers(t *testing.T) {
 	t.Run("cache mode", func(t *testing.T) {
 		servers := redistest.Start(t, 1, redisproc.Options{})
 		l, admin := locktest.OverServers(t, servers, cacheMode, redlock.WithFencing()), redistest.Admin(t, servers[0])
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		requireLockable(t, l, locktest.OverServers(t, servers, cacheMode), names[1:], func(name string) {
 			require.EqualValues(t, 1, admin.Del(t.Context(), locktest.DefaultPrefix+name).Val())
 		})
@@ -84,7 +84,7 @@ func TestNamesOnRealServers(t *testing.T) {
 	t.Run("Cluster", func(t *testing.T) {
 		c := locktest.StartCluster(t, 3, 0)
 		l := locktest.OverCluster(t, c, 3)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		requireLockable(t, l, locktest.OverCluster(t, c, 3), names, func(string) {})
 	})
 }

@@ -20,7 +20,7 @@ import (
 func onDistantNodes(t *testing.T, test func(w *longLock)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &longLock{T: t, mems: locktest.MemNodes(3)}
-		require.NoError(t, locktest.OverMem(t, w.mems, redlock.WithKeyPrefix("")).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, w.mems, redlock.WithKeyPrefix("")).InitForce(t.Context()))
 		w.each(func(n *memnode.Node) { n.Delay(time.Millisecond) })
 		test(w)
 	})

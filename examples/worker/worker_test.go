@@ -167,7 +167,7 @@ func deploy(tb testing.TB, roundTrip, ttl time.Duration) deployment {
 	d.operator, err = redlock.New(nodes, redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = d.operator.Close() })
-	require.NoError(tb, d.operator.Init(tb.Context()))
+	require.NoError(tb, d.operator.InitForce(tb.Context()))
 
 	d.env = []string{
 		"DATA=redis://" + servers[0].Addr(), "REDLOCK_NODES=" + strings.Join(addrs, ","), "REDLOCK_NODE_TIMEOUT=2s",

@@ -43,7 +43,7 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 		return got
 	}
 
-	good("init")
+	good("init", "--force")
 	good("check")
 	good("run", "x", "--", "true")
 	require.Contains(t, call(t, env, "inspect", "x").out, "x: free")
@@ -93,7 +93,7 @@ func TestACLOfASentinelIsTheSameForEveryVersion(t *testing.T) {
 
 func TestCheck_AdvisesSufficientACLsForTheEmptyPrefix(t *testing.T) {
 	f := longFleet(t)
-	require.Zero(t, call(t, f.env, "--prefix=", "init").code)
+	require.Zero(t, call(t, f.env, "--prefix=", "init", "--force").code)
 	allow := func(rules string) {
 		for _, s := range f.servers {
 			require.NoError(t, redistest.Admin(t, s).ACLSetUser(t.Context(), "default", strings.Fields(rules)...).Err())

@@ -64,7 +64,7 @@ func TestCheckLines_GiveServersThatAreDownOneFinding(t *testing.T) {
 
 func TestCheckNamesOtherPrefixes(t *testing.T) {
 	f := longFleet(t)
-	require.Zero(t, call(t, f.env, "init", "--prefix", "billing:").code)
+	require.Zero(t, call(t, f.env, "init", "--force", "--prefix", "billing:").code)
 	r := call(t, f.env, "check")
 	require.Zero(t, r.code, r.out)
 	require.Contains(t, r.unwrapped(), `info: all nodes it is also sealed for the prefix "billing:"`)

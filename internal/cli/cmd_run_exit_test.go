@@ -108,7 +108,7 @@ func TestTheSignalThatEndsAnAcquireEndsTheWaitForAWithdrawal(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(proxy.Close)
 	env := []string{"REDLOCK_NODES=" + proxy.Addr(), "REDLOCK_TTL=1h", "REDLOCK_MAX_TTL=1h", "REDLOCK_NODE_TIMEOUT=1m"}
-	sealed := call(t, env, "init")
+	sealed := call(t, env, "init", "--force")
 	require.Equal(t, exitOK, sealed.code, sealed.err)
 
 	var isWriting atomic.Bool

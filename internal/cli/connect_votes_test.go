@@ -19,7 +19,7 @@ func TestAFullClusterMasterIsReportedByTopAndByAffectedWaiters(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(3, 3)
 			l := locktest.OverFake(t, f.Votes(1, 0), locktest.NoLog)
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			for _, op := range []backend.Op{backend.Acquire, backend.Try} {
 				f.Mems[full].Refuse(op, errors.New("OOM command not allowed"))
 			}

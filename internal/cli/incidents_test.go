@@ -124,7 +124,7 @@ func startFaultyServers(t *testing.T, n int) (*fleet, []faultyServer) {
 	}
 
 	f.env = []string{"REDLOCK_NODES=" + strings.Join(urls, ","), "REDLOCK_NODE_TIMEOUT=2s"}
-	require.Zero(t, call(t, f.env, "init").code)
+	require.Zero(t, call(t, f.env, "init", "--force").code)
 	return f, servers
 }
 

@@ -24,7 +24,7 @@ func prefixedFleet(t *testing.T, variable string, sealed ...string) *fleet {
 	f := &fleet{servers: redistest.Start(t, 3, redisproc.Options{})}
 	f.env = []string{"REDLOCK_NODES=" + strings.Join(f.addrs(), ","), "REDLOCK_NODE_TIMEOUT=2s", "REDLOCK_PREFIX=" + variable}
 	for _, prefix := range sealed {
-		f.exits(t, exitOK, "--prefix="+prefix, "init")
+		f.exits(t, exitOK, "--prefix="+prefix, "init", "--force")
 	}
 	return f
 }
@@ -178,7 +178,7 @@ func TestSealsUnderTheReservedPrefixAreIgnored(t *testing.T) {
 	t.Parallel()
 	const prefix = "redlock: "
 	f := prefixedFleet(t, prefix)
-	f.exits(t, exitOK, "--prefix="+prefix, "--max-ttl=20s", "init")
+	f.exits(t, exitOK, "--prefix="+prefix, "--max-ttl=20s", "init", "--force")
 
 	require.Contains(t, f.exits(t, exitUsage, "inspect", "job").err, "white space")
 	require.NotContains(t, f.exits(t, exitFailed, "--prefix="+prefix, "--json", "check").out, "max_ttl_from_seal")

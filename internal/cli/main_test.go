@@ -135,7 +135,7 @@ func fleetOf(t *testing.T, ttl, nodeTimeout string) *fleet {
 	})
 	f := &fleet{servers: servers}
 	f.env = []string{"REDLOCK_NODES=" + strings.Join(f.addrs(), ","), "REDLOCK_TTL=" + ttl, "REDLOCK_MAX_TTL=" + ttl, "REDLOCK_NODE_TIMEOUT=" + nodeTimeout}
-	got := call(t, f.env, "init") // which may warn of a node that is slow on a busy machine
+	got := call(t, f.env, "init", "--force") // which may warn of a node that is slow on a busy machine
 	require.Equal(t, "initialized: the nodes are sealed\n", got.out, got.err)
 	return f
 }

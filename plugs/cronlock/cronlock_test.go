@@ -63,7 +63,7 @@ func TestOneReplicaPerTick(t *testing.T) {
 		t.Run(fmt.Sprint("spread ", spread), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
-				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+				require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 				time.Sleep(30 * time.Second) // so that no host begins before a tick and another behind it
 
 				var runs atomic.Int32
@@ -119,7 +119,7 @@ func TestJob_LogsErrorsSkipsAndLosses(t *testing.T) {
 func TestLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
-		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+		require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 
 		var runs [2]atomic.Int32
 		var stops []context.CancelFunc
@@ -150,7 +150,7 @@ func TestLead(t *testing.T) {
 func TestIntervalJobsOncePerPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
-		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+		require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 
 		var runs atomic.Int32
 		var said shared

@@ -85,7 +85,7 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
-				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+				require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 
 				var r runs
 				start := time.Now().Truncate(time.Minute).Add(30 * time.Second)
@@ -125,7 +125,7 @@ func TestIntervalJobNeedsAnElector(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := redlocktest.NewNodes(3)
-				require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+				require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 
 				var r runs
 				for range 3 {
@@ -152,7 +152,7 @@ func TestIntervalJobNeedsAnElector(t *testing.T) {
 func TestElectorPassesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
-		require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+		require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 		first := gocronlock.Stand(t.Context(), election.New(nodes.NewLocker(t), "scheduler"))
 		synctest.Wait()
 		require.NoError(t, first.IsLeader(t.Context()))

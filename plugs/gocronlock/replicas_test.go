@@ -128,7 +128,7 @@ func TestReplicasRunEachTickOnce(t *testing.T) {
 	l, err := redlock.New(nodes, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, err)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()

@@ -100,7 +100,7 @@ func ExampleOneAtATime() {
 func TestJobsOfOneNameRunInTurn(t *testing.T) {
 	testmain.Long(t)
 	nodes := redlocktest.NewNodes(3)
-	require.NoError(t, nodes.NewLocker(t).Init(t.Context()))
+	require.NoError(t, nodes.NewLocker(t).InitForce(t.Context()))
 	db := database(t.Context(), filepath.Join(t.TempDir(), "river"))
 	defer db.Close()
 

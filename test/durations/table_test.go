@@ -84,7 +84,7 @@ const onAServer = "redisanswers.New redisanswers.NewWithLimits"
 func TestExtremeDurationsOnAServer(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	admin, l := redistest.Admin(t, servers[0]), locktest.OverServers(t, servers)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	for _, d := range extremes {
 		if d > 0 && d < time.Minute {
 			continue // the keys might expire before they are read
@@ -142,7 +142,7 @@ func maxTTL(w world, d time.Duration) error {
 	}
 	require.NoError(w, l.Close())
 	l = locktest.OverMem(w.T, mems, redlock.WithMaxTTL(d))
-	require.NoError(w, l.Init(w.Context()))
+	require.NoError(w, l.InitForce(w.Context()))
 	require.NoError(w, l.Do(w.aMinute(), "x", nothing, redlock.WithTTL(max(d, time.Second)), redlock.WithFencing()))
 
 	for _, n := range mems {

@@ -250,7 +250,7 @@ func share(t *testing.T) (r *resources, put *string) {
 
 	l, err := r.locker()
 	require.NoError(t, err)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Close())
 	return r, put
 }

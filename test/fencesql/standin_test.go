@@ -60,7 +60,7 @@ func TestTheDatabaseTakesOver(t *testing.T) {
 			t.Cleanup(func() { _ = l.Close() })
 			lockers = append(lockers, l)
 		}
-		require.NoError(t, lockers[0].Init(t.Context()))
+		require.NoError(t, lockers[0].InitForce(t.Context()))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 

@@ -54,7 +54,7 @@ func newNeighbours(t *testing.T) *neighbours {
 	n.Lead(seedName, n.ours, 0)
 
 	operator := locktest.OverFake(t, n.ours.Votes(1))
-	require.NoError(t, operator.Init(t.Context()))
+	require.NoError(t, operator.InitForce(t.Context()))
 	require.NoError(t, operator.Close())
 	return n
 }

@@ -30,7 +30,7 @@ func onCache(t *testing.T, scenario func(c cache) string) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cache{locktest.MemNodes(1)[0], t}
 		c.SetMaxMemory(1<<20, "volatile-lru")
-		require.NoError(t, c.client().Init(t.Context()))
+		require.NoError(t, c.client().InitForce(t.Context()))
 		violation = scenario(c)
 	})
 	return violation
@@ -251,7 +251,7 @@ func initAfterEviction(t *testing.T, client func(cache, ...redlock.Option) *redl
 		c.SetMaxMemory(1<<20, "allkeys-lru")
 		c.EvictAll()
 		rival := client(c)
-		require.NoError(c.t, rival.Init(c.t.Context()))
+		require.NoError(c.t, rival.InitForce(c.t.Context()))
 		return c.secondHolder(rival, held)
 	})
 }
@@ -262,7 +262,7 @@ func scenarioHeirEvictsLedger(t *testing.T) (violation string) {
 		s := &shard{t: t, kind: trust.Sentinel, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
 		time.Sleep(time.Minute) // no server has just started
 		holder := s.client(s.a, 1, redlock.WithCacheMode())
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		s.holds(holder, redlock.WithoutRenewal())
 		s.handsOver(s.a.Snapshot())
 		s.c.Evict(lockKey)

@@ -26,7 +26,7 @@ func moveScenario(t *testing.T, behind time.Duration, f func(t *testing.T, mems 
 		from := locktest.NodesAt(mems, 0, 1, 2)
 		was := locktest.OverList(t, from, 0, locktest.NoLog, redlock.WithFencing())
 		now := locktest.OverList(t, locktest.NodesAt(mems, 3, 4, 5), 1, locktest.NoLog, redlock.WithFencing())
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		violation = f(t, mems, was, now, func() error { return now.Reconfigure(t.Context(), from) })
 	})
 	return violation

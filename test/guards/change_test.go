@@ -51,7 +51,7 @@ func scenarioSealedMeanwhile(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		other := f.Client("345", 0)
-		if f.Meanwhile(locktest.Close, func() { require.NoError(t, other.Init(t.Context())) }).Move("012", "345", 1) == nil {
+		if f.Meanwhile(locktest.Close, func() { require.NoError(t, other.InitForce(t.Context())) }).Move("012", "345", 1) == nil {
 			violation = "a move took over the nodes of another deployment"
 		}
 	})

@@ -28,7 +28,7 @@ func takenOver(t *testing.T) error {
 	c := locktest.StartCluster(t, 3, 1)
 	opts := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second), redlock.WithNodeTimeout(2 * time.Second)}
 	a, b := locktest.ShortenLag(locktest.OverCluster(t, c, 1, opts...)), locktest.ShortenLag(locktest.OverCluster(t, c, 1, opts...))
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	name := locktest.NameInBucket(t, 5)
 	require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
 
@@ -65,7 +65,7 @@ func scenarioEarlyWord(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(2, 1)
 		a, b := locktest.OverFake(t, f.Votes(1, 0, 1)), locktest.OverFake(t, f.Votes(1, 0))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		nothing := func(context.Context) error { return nil }
 		f.FailOver(0, 1, 2)
 		require.NoError(t, a.Do(t.Context(), "x", nothing, redlock.WithWait(2*locktest.ClusterQuarantine)))
@@ -96,7 +96,7 @@ func scenarioBucketSeal(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(2, 1)
 		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 
 		copied := f.Mems[0].Snapshot()
@@ -126,7 +126,7 @@ func deposed(t *testing.T, warm bool) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a, b := locktest.OverFake(t, f.Votes(1, 1, 2)), locktest.OverFake(t, f.Votes(1, 0, 1, 2))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		name := locktest.NameInBucket(t, 3) // of master 0
 		if warm {
 			require.NoError(t, b.Do(t.Context(), name, func(context.Context) error { return nil }))
@@ -167,7 +167,7 @@ func scenarioLoneMaster(t *testing.T) (violation string) {
 		f := locktest.NewFakeCluster(2, 1)
 		side := &clusterSide{FakeCluster: f}
 		holder := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		first := awaitLock(t, holder)
 
 		side.cut.Store(true)
@@ -187,7 +187,7 @@ func forcedFailover(t *testing.T, votes, masters int, small ...int) (violation s
 		side := &clusterSide{FakeCluster: f}
 		a := locktest.OverFake(t, f.Votes(votes, 1, 2))
 		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: votes, Wire: side, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
-		require.NoError(t, b.Init(t.Context()))
+		require.NoError(t, b.InitForce(t.Context()))
 		name := locktest.NameInBucket(t, 3) // of master 0
 
 		side.cut.Store(true)
@@ -234,7 +234,7 @@ func scenarioSlotBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1), locktest.NoLog)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		name := locktest.NameInBucket(t, 5)
 		held, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
 		require.NoError(t, err)
@@ -266,7 +266,7 @@ func scenarioSharedName(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a := locktest.OverFake(t, f.Votes(1, 1, 2))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		f.FailOver(0, 3, 9, 1, 2, 3)
 		time.Sleep(time.Minute)
 		name := locktest.NameInBucket(t, 3) // of master 0
@@ -312,7 +312,7 @@ func wonBack(t *testing.T, shows func(*backend.Facts)) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a, name := locktest.OverFake(t, f.Votes(1)), locktest.NameInBucket(t, 3) // of master 0
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		f.FailOver(0, 3, 8)
 		held, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
 		require.NoError(t, err)

@@ -39,7 +39,7 @@ func overWire(t *testing.T, wire sentinel.Wire) *redlock.Locker {
 func scenarioSlowAge(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1)
-		require.NoError(t, overWire(t, f).Init(t.Context()))
+		require.NoError(t, overWire(t, f).InitForce(t.Context()))
 		time.Sleep(time.Hour)
 		l := overWire(t, slowSentinels{f.Now()})
 		if locktest.TimeToAcquire(t, l, "x") < locktest.NodesOf(l).Voters[0].Quarantine() {
@@ -54,7 +54,7 @@ func scenarioSlowOldMaster(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
 		l := overWire(t, f)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		until := lease.Until()

@@ -153,7 +153,7 @@ func overFaultyLink(t *testing.T, f func(t *testing.T, l *redlock.Locker, link *
 		l, err := redlock.New([]redlock.Node{redlock.NodeOver(link)})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = l.Close() })
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		f(t, l, link, n)
 	})
 }

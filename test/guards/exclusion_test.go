@@ -41,7 +41,7 @@ func replay(t *testing.T, schedule func(r *rivals) (first, second *redlock.Lease
 	synctest.Test(t, func(t *testing.T) {
 		r := &rivals{t: t, nodes: locktest.MemNodes(3)}
 		r.a, r.b = r.connect(&r.aLinks), r.connect(&r.bLinks)
-		require.NoError(t, r.a.Init(t.Context()))
+		require.NoError(t, r.a.InitForce(t.Context()))
 		for _, l := range []*redlock.Locker{r.a, r.b} {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		}
@@ -323,7 +323,7 @@ func TestAClockJumpGivesTwoHolders(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			nodes := locktest.MemNodes(5)
 			a, b := locktest.OverMem(t, nodes, locktest.NoLog), locktest.OverMem(t, nodes, locktest.NoLog)
-			require.NoError(t, a.Init(t.Context()))
+			require.NoError(t, a.InitForce(t.Context()))
 
 			for _, n := range nodes[3:] {
 				n.RefuseAll(errors.New("LOADING Redis is loading the dataset in memory"))
@@ -394,7 +394,7 @@ func overLinks(t *testing.T, servers []*redisproc.Server, opts ...redlock.Option
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	locktest.StopListWatch(l) // the nodes are asked what the scenario asks, and no more
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 	return l, links
 }

@@ -102,7 +102,7 @@ func scenarioNoLag(t *testing.T) (violation string) {
 			return l
 		}
 		a, b := over(old), over(promoted)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -141,7 +141,7 @@ func beside(t *testing.T, stop func(old *memnode.Node)) (double bool) {
 			return l
 		}
 		a, b := over(old), over(heir)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		// The heir becomes a master with a copy of the old one's data, while the old one goes on.
 		heir.Demote()
@@ -198,7 +198,7 @@ func newCutOff(t *testing.T) *cutOff {
 	c := &cutOff{mems: mems, here: locktest.NewFakeGroup(slices.Clone(mems)).Names(0, 1), there: locktest.NewFakeGroup(mems).Names(0, 1)}
 	opts := []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.WithTTL(3 * time.Second)}
 	c.a, c.b = locktest.OverGroup(t, c.here, opts...), locktest.OverGroup(t, c.there, opts...)
-	require.NoError(t, c.a.Init(t.Context()))
+	require.NoError(t, c.a.InitForce(t.Context()))
 	require.NoError(t, c.b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 	var err error
 	c.held, err = c.a.Acquire(t.Context(), "x")
@@ -307,7 +307,7 @@ func scenarioAnyHeir(t *testing.T) (violation string) {
 		}
 		a, cut := over(here)
 		b, long := over(there)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		held, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -371,7 +371,7 @@ func promoted(t *testing.T, runs int) (doubles map[string]int, after []time.Dura
 	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
 	a := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
 	b := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 
 	for range runs {
 		// Both clients are connected to the present master before it is replaced.
@@ -480,7 +480,7 @@ func scenarioCopyCounts(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(2)
 		here, there := locktest.NewFakeGroup(mems).Names(0, 1), locktest.NewFakeGroup(mems).Names(0, 1)
 		a, b := locktest.OverGroup(t, here), locktest.OverGroup(t, there)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 
 		held, err := a.Acquire(t.Context(), "x")
@@ -539,7 +539,7 @@ func asVersion1(n *memnode.Node, tag string) {
 func slotBack(t *testing.T, lost ...string) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
-		require.NoError(t, locktest.OverFake(t, f.Votes(1)).Init(t.Context()))
+		require.NoError(t, locktest.OverFake(t, f.Votes(1)).InitForce(t.Context()))
 		name := locktest.NameInBucket(t, 5)
 		held, err := locktest.OverFake(t, f.Votes(1)).Acquire(t.Context(), name, redlock.WithoutRenewal())
 		require.NoError(t, err)
@@ -595,7 +595,7 @@ func scenarioRestedLocker(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(2)
 		f := locktest.NewFakeGroup(mems).Names(0, 1).Now()
 		l := locktest.OverGroup(t, f, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		time.Sleep(time.Hour)
 		held, err := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2)).Acquire(t.Context(), "x")

@@ -155,7 +155,7 @@ func scenarioEvicting(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(1)
 		mems[0].SetMaxMemory(1<<20, "allkeys-lru")
 		a, b := locktest.OverMem(t, mems), locktest.OverMem(t, mems)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		_, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 		mems[0].Evict("lock:x")
@@ -248,7 +248,7 @@ func scenarioOneClock(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &locktest.SuspendedClock{Start: time.Now()}
 		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(clock))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		clock.Suspended.Add(int64(time.Minute))
@@ -434,7 +434,7 @@ func scenarioShortCounter(t *testing.T) (violation string) {
 		mems[0].StepClock(3 * time.Hour)
 		opts := []redlock.Option{redlock.WithMaxTTL(24 * time.Hour), redlock.WithTTL(10 * time.Second), redlock.WithFencing()}
 		a, b := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		// The first grant comes from nodes 0 and 1, and has the fencing token of the fast clock.
 		full := errors.New("OOM command not allowed")
@@ -471,7 +471,7 @@ func scenarioAnyGroup(t *testing.T) (violation string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := redlock.Shard(locktest.OverMem(t, []*memnode.Node{memnode.New("a", nil)}), locktest.OverMem(t, []*memnode.Node{memnode.New("b", nil)}))
-		require.NoError(t, s.Init(t.Context()))
+		require.NoError(t, s.InitForce(t.Context()))
 
 		names := []string{"x"}
 		for i := 0; len(names) < 2; i++ {

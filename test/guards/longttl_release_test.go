@@ -90,7 +90,7 @@ func exitBeforeNewMaster(t *testing.T, prepare func(*locktest.FakeGroup)) (viola
 		mems := locktest.MemNodes(2)
 		g := locktest.NewFakeGroup(mems).Names(0, 1)
 		l := locktest.OverGroup(t, g, locktest.NoLog, redlock.WithMaxTTL(10*time.Second))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease := holdLong(t, l, time.Hour)
 		synctest.Wait()
 		mems[1].TakeOver(mems[0].Snapshot())

@@ -34,7 +34,7 @@ func bareMajority(t *testing.T) (second error) {
 		mems := locktest.MemNodes(3)
 		opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
 		a, b := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		warm, err := b.TryAcquire(t.Context(), "other") // b's pipelines are open before anything happens
 		require.NoError(t, err)
 		require.NoError(t, warm.Release(t.Context()))
@@ -91,7 +91,7 @@ func lagging(t *testing.T) error {
 	defer two.Close()
 
 	locktest.MakeReplica(t, two, servers[0]) // before the seal: the first replica ever gives a master a new replid
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	require.Eventually(t, func() bool { // the copy has the seal…
 		return two.Exists(context.Background(), locktest.NodesOf(a).Deployment.SealKey).Val() == 1
 	}, 5*time.Second, time.Millisecond)
@@ -229,7 +229,7 @@ func scenarioSealAge(t *testing.T) (violation string) {
 func scenarioOldStaysOpen(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(6)
-		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).InitForce(t.Context()))
 		lease, err := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}, 2), 0).Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		now := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 1)
@@ -294,7 +294,7 @@ func scenarioUndoAtOnce(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(6)
 		from, to := []int{0, 1, 2}, []int{3, 4, 5}
 		was := locktest.OverList(t, locktest.ListOf(mems, from), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 
 		// The seals that open the new list, and those that retire it, are held on their way.
 		toOpen, toRetire := locktest.ListOf(mems, to), locktest.ListOf(mems, to)
@@ -364,7 +364,7 @@ func scenarioNoWitness(t *testing.T) (violation string) {
 				was, all := []int{0, 1, 2}, []int{0, 1, 2, 3, 4, 5, 6}
 				quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
 				old := locktest.OverList(t, locktest.ListOf(mems, was), 0, quiet)
-				require.NoError(t, old.Init(t.Context()))
+				require.NoError(t, old.InitForce(t.Context()))
 				require.NoError(t, old.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 
 				before := []memnode.Snapshot{mems[0].Snapshot(), mems[1].Snapshot()}
@@ -404,7 +404,7 @@ func scenarioShortSeal(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(3)
 		long := []redlock.Option{redlock.WithMaxTTL(20 * time.Second), redlock.WithTTL(20 * time.Second)}
 		old := locktest.OverMem(t, mems, long...)
-		require.NoError(t, old.Init(t.Context()))
+		require.NoError(t, old.InitForce(t.Context()))
 		held, err := old.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 
@@ -429,7 +429,7 @@ func scenarioShortSeal(t *testing.T) (violation string) {
 func scenarioSlowSealer(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
-		require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, mems).InitForce(t.Context()))
 
 		// The lease has the votes of nodes 0 and 1 alone.
 		mems[2].Refuse(backend.Acquire, errors.New("OOM command not allowed"))

@@ -71,7 +71,7 @@ func scenarioBareQuorum(t *testing.T) string {
 			mems[0].Delay(time.Millisecond)
 			mems[2].Delay(late)
 			l := locktest.OverMem(t, mems, locktest.NoLog)
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
 

@@ -21,7 +21,7 @@ func setBackInALongerQuarantine(t *testing.T, meanwhile func(*memnode.Node)) (vi
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		earlier := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(time.Minute))
-		require.NoError(t, earlier.Init(t.Context()))
+		require.NoError(t, earlier.InitForce(t.Context()))
 		held, err := earlier.Acquire(t.Context(), "x", redlock.WithTTL(time.Minute), redlock.WithoutRenewal())
 		require.NoError(t, err)
 

@@ -24,7 +24,7 @@ func onAgedGroup(t *testing.T, event func(own *locktest.FakeGroup, copied memnod
 		own := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
 		own.Mems[1].Follow(own.Mems[0], locktest.FakeAddr(1))
 		l := locktest.OverGroup(t, own, opts...)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		time.Sleep(time.Hour)
 
 		copied := own.Mems[0].Snapshot()
@@ -72,12 +72,12 @@ func scenarioBackWithinALookup(t *testing.T) (violation string) {
 		mems := locktest.MemNodes(2)
 		stale := locktest.NewFakeGroup(mems).Names(0, 1)
 		rival := locktest.OverGroup(t, stale, locktest.NoLog)
-		require.NoError(t, rival.Init(t.Context()))
+		require.NoError(t, rival.InitForce(t.Context()))
 		time.Sleep(time.Hour)
 		require.NoError(t, rival.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 
 		between := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2), locktest.NoLog)
-		require.NoError(t, between.Init(t.Context())) // which stands for a hand-over without a quarantine
+		require.NoError(t, between.InitForce(t.Context())) // which stands for a hand-over without a quarantine
 		held, err := between.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -99,14 +99,14 @@ func scenarioPlanOfAnEarlierTerm(t *testing.T) (violation string) {
 		mems[0].SetMaxMemory(1<<20, "volatile-lru")
 		g := locktest.NewFakeGroup(mems).Names(0, 1)
 		rival := locktest.OverGroup(t, g, locktest.NoLog)
-		require.NoError(t, rival.Init(t.Context()))
+		require.NoError(t, rival.InitForce(t.Context()))
 
 		mems[0].Put("cached", "", time.Hour)
 		mems[0].Evict("cached")
 		rival.Check(t.Context())
 
 		between := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(1, 2), locktest.NoLog)
-		require.NoError(t, between.Init(t.Context()))
+		require.NoError(t, between.InitForce(t.Context()))
 		held, err := between.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(time.Minute)

@@ -318,7 +318,7 @@ func playPause(t *testing.T, kind trust.Kind, play func(*shard) *redlock.Locker)
 		s := &shard{t: t, kind: kind, servers: mems, a: mems[0], b: mems[1], c: mems[2]}
 		time.Sleep(time.Minute) // no server has just started
 		first := s.client(s.a, 1)
-		require.NoError(t, first.Init(t.Context()))
+		require.NoError(t, first.InitForce(t.Context()))
 		s.tries(first)
 		s.early = s.a.Snapshot()
 

@@ -33,7 +33,7 @@ func queueScenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b
 		for range 3 {
 			all = append(all, locktest.OverMem(t, mems, locktest.NoLog))
 		}
-		require.NoError(t, all[0].Init(t.Context()))
+		require.NoError(t, all[0].InitForce(t.Context()))
 		for _, l := range all {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		}

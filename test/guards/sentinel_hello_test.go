@@ -94,7 +94,7 @@ func TestFailoverClientFindsSentinelsThatReplaceOthers(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1)
 		server := new(ledServer).announce(helloOf(0, 0, "g"), helloOf(1, 1, "g"))
 		g := sentinel.HeardOn(server, f)
-		require.NoError(t, overClient(t, g).Init(t.Context()))
+		require.NoError(t, overClient(t, g).InitForce(t.Context()))
 		began := time.Now()
 		held, err := overClient(t, g).TryAcquire(t.Context(), "x")
 		require.NoError(t, err)

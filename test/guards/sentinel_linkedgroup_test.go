@@ -83,7 +83,7 @@ func violationBesideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *senti
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		holder := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 1))
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		held, err := holder.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -149,7 +149,7 @@ func TestLinkedGroup_IsNotFollowedByAFailoverClientInAnOutage(t *testing.T) {
 		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(mems)}
 		wire.haveMet.Store(true)
 		l := overClient(t, groupOfFailoverClient(wire))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 
 		wire.areDown.Store(true)
 		time.Sleep(trust.DeposedFor)

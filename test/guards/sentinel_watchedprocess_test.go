@@ -36,7 +36,7 @@ func onMovingName(t *testing.T, event func(g *movingName) *redlock.Locker) (viol
 		g.other = locktest.NewFakeGroup(mems).Names(0, 1).Watches(g.master, 0, 1, 2)
 
 		holder := g.client(g.own)
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		time.Sleep(time.Hour)
 		g.withoutLock = g.master.Snapshot()
 		var err error

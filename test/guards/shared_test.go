@@ -140,7 +140,7 @@ func share(t *testing.T, seeds uint64) (s *sharing) {
 		synctest.Test(t, func(t *testing.T) {
 			mems := locktest.MemNodes(3 + 2*int(seed%2))
 			opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
-			require.NoError(t, locktest.OverMem(t, mems, opts...).Init(t.Context()))
+			require.NoError(t, locktest.OverMem(t, mems, opts...).InitForce(t.Context()))
 
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
@@ -178,7 +178,7 @@ func starved(t *testing.T, nodes int) (writes, vain int) {
 		mems := locktest.MemNodes(nodes)
 		opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
 		readers, writer := locktest.OverMem(t, mems, opts...), locktest.OverMem(t, mems, opts...)
-		require.NoError(t, readers.Init(t.Context()))
+		require.NoError(t, readers.InitForce(t.Context()))
 
 		stop := locktest.StartReaders(t, readers)
 		defer stop()
@@ -232,7 +232,7 @@ func scenarioJoinsReaders(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		a := locktest.OverMem(t, mems)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		reader, err := a.AcquireShared(t.Context(), "x")
 		require.NoError(t, err)
 		writer, err := locktest.OverMem(t, mems).TryAcquire(t.Context(), "x")

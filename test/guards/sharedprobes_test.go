@@ -80,7 +80,7 @@ func inCrowd(t *testing.T, lockers int, scenario func(c *crowd) string) (violati
 		c.old.BackUp()
 		c.heir.Follow(c.old, "heir:6379")
 		operator := c.newClient(c.old, crowdRoute{})
-		require.NoError(t, operator.Init(t.Context()))
+		require.NoError(t, operator.InitForce(t.Context()))
 		require.NoError(t, operator.Close())
 
 		c.lockers = lockers

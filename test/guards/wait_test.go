@@ -57,7 +57,7 @@ func scenarioStaleGift(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &suspendingClock{SuspendedClock: locktest.SuspendedClock{Start: time.Now()}}
 		l := locktest.OverMem(t, locktest.MemNodes(3), redlock.WithClock(clock))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		first, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 

@@ -131,7 +131,7 @@ func TestDoublesLockAndWakeWaiters(t *testing.T) {
 		require.NoError(t, lease.Release(d.ctx))
 		require.NoError(t, <-waited)
 
-		require.NoError(t, a.Init(d.ctx))
+		require.NoError(t, a.InitForce(d.ctx))
 		require.NoError(t, a.Health(d.ctx).Err())
 		for _, report := range a.Check(d.ctx) {
 			require.True(t, report.OK, "%+v", report)
@@ -241,7 +241,7 @@ func TestDoublesWithAnUnknownMasterName(t *testing.T) {
 func TestDoublesDoNotHideASeal(t *testing.T) {
 	d := startDouble(t)
 	d.closeAfterConnections()
-	require.NoError(t, d.plainLocker(redlock.WithBestEffort(), discard).Init(d.ctx))
+	require.NoError(t, d.plainLocker(redlock.WithBestEffort(), discard).InitForce(d.ctx))
 	for _, name := range []string{"failover client", "sentinel options"} {
 		_, err := d.inTestMode(handOvers[name](d), discard).Acquire(d.ctx, "job")
 		require.ErrorContains(t, err, "belongs to a real deployment", name)

@@ -90,7 +90,7 @@ func TestMiniredisErrorAdvisesTestMode(t *testing.T) {
 func TestMiniredisLocksAndShowsTheHolder(t *testing.T) {
 	m := startMini(t)
 	a, b := m.locker(redlock.WithMaxTTL(time.Hour)), m.locker()
-	require.NoError(t, a.Init(m.ctx))
+	require.NoError(t, a.InitForce(m.ctx))
 	require.NoError(t, a.Health(m.ctx).Err())
 	require.True(t, a.Check(m.ctx)[0].OK, "%+v", a.Check(m.ctx))
 	lease := m.must(a.TryAcquire(m.ctx, "job", redlock.WithLabel("a")))

@@ -46,7 +46,7 @@ func initialised(t *testing.T, n int) (addrs []string) {
 	l, err := redlock.New(nodes, redlock.WithKeyPrefix(""))
 	require.NoError(t, err)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	return addrs
 }
 

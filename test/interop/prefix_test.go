@@ -38,7 +38,7 @@ func TestThePrefixOfTheOldKeys(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrConfig, "the empty prefix has the settings of package redsync")
 
 	ported := inCacheMode(prefix)
-	require.NoError(t, ported.Init(ctx))
+	require.NoError(t, ported.InitForce(ctx))
 	old, err := redislock.Obtain(ctx, server, prefix+name, expiry, nil)
 	require.NoError(t, err)
 	_, err = ported.TryAcquire(ctx, name)

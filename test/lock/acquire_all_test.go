@@ -143,7 +143,7 @@ func TestAcquireAll_NeedsOneBucketInACluster_OnRedis(t *testing.T) {
 	c := locktest.StartCluster(t, 3, 0)
 	opts := withTTLs(2*time.Second, redlock.WithFencing())
 	plain, pinned := locktest.OverCluster(t, c, 3, opts...), locktest.OverCluster(t, c, 3, append(opts, redlock.WithBucket("orders"))...)
-	require.NoError(t, plain.Init(t.Context()))
+	require.NoError(t, plain.InitForce(t.Context()))
 	names := []string{locktest.NameInBucket(t, 3), locktest.NameInBucket(t, 40), "a", "b"}
 
 	_, err := plain.AcquireAll(t.Context(), names)

@@ -426,7 +426,7 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 		nodes := redlocktest.NewNodes(1)
 		nodes.At(0).SetMaxMemory(1<<20, "volatile-lru")
 		a, b := nodes.NewLocker(t), nodes.NewLocker(t)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		for round := range 3 { // each eviction is one more
 			lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
@@ -506,7 +506,7 @@ func TestSemaphore_BlamesNoHolderOnAFullServer_OnRedis(t *testing.T) {
 	t.Parallel()
 	server := startServers(t, 1)
 	l := server.locker(t, unhurried)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, server[0].admin.Set(t.Context(), "lock:taken#0", "another", time.Hour).Err())
 	require.NoError(t, server[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
 

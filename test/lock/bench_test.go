@@ -19,7 +19,7 @@ func BenchmarkPair(b *testing.B) {
 		b.Run(string(rune('0'+n)), func(b *testing.B) {
 			servers := redistest.Start(b, n, redisproc.Options{})
 			l := locktest.OverServers(b, servers)
-			require.NoError(b, l.Init(b.Context()))
+			require.NoError(b, l.InitForce(b.Context()))
 			ctx := b.Context()
 			b.ReportAllocs()
 			for b.Loop() {
@@ -41,7 +41,7 @@ func BenchmarkLabel(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			servers := redistest.Start(b, 1, redisproc.Options{})
 			l, admin := locktest.OverServers(b, servers, opts...), redistest.Admin(b, servers[0])
-			require.NoError(b, l.Init(b.Context()))
+			require.NoError(b, l.InitForce(b.Context()))
 			var callers atomic.Int64
 			before := cpuSeconds(b, admin)
 			b.SetParallelism(32)
@@ -62,7 +62,7 @@ func BenchmarkLabel(b *testing.B) {
 func BenchmarkFence(b *testing.B) {
 	servers := redistest.Start(b, 3, redisproc.Options{})
 	l := locktest.OverServers(b, servers)
-	require.NoError(b, l.Init(b.Context()))
+	require.NoError(b, l.InitForce(b.Context()))
 	for name, opts := range map[string][]redlock.LockOption{"plain": nil, "fenced": {redlock.WithFencing()}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {

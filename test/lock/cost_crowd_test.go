@@ -82,7 +82,7 @@ func TestCost_OfACallerIsFlatInACrowd(t *testing.T) {
 func BenchmarkCrowd(b *testing.B) {
 	servers := redistest.Start(b, 3, redisproc.Options{})
 	l, admin := locktest.OverServers(b, servers), redistest.Admin(b, servers[0])
-	require.NoError(b, l.Init(b.Context()))
+	require.NoError(b, l.InitForce(b.Context()))
 	for _, name := range slices.Sorted(maps.Keys(crowdKinds)) {
 		for _, callers := range []int{1000, 10000} {
 			b.Run(fmt.Sprint(name, "/", callers), func(b *testing.B) {

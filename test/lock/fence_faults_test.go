@@ -181,7 +181,7 @@ func TestFence_RisesAcrossProcessesAndFailures_OnRedis(t *testing.T) {
 	}
 
 	servers, proxies, addrs := proxied(t, 5)
-	require.NoError(t, overAddrs(t, addrs, opts...).Init(t.Context()))
+	require.NoError(t, overAddrs(t, addrs, opts...).InitForce(t.Context()))
 	path := filepath.Join(t.TempDir(), "fences")
 
 	var granted atomic.Int64

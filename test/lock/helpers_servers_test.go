@@ -83,7 +83,7 @@ func (r realServers) locker(t *testing.T, opts ...redlock.Option) *redlock.Locke
 func (r realServers) connected(t *testing.T, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	l := r.locker(t, opts...)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	return l
 }
 
@@ -103,7 +103,7 @@ func clusterProcesses(t *testing.T, c *redisproc.Cluster, votes, n int, opts ...
 	for range n {
 		all = append(all, locktest.OverCluster(t, c, votes, append(opts, locktest.NoLog, patient, redlock.WithKeyPrefix(fmt.Sprint(votes, ":")))...))
 	}
-	require.NoError(t, all[0].Init(t.Context()))
+	require.NoError(t, all[0].InitForce(t.Context()))
 	return all
 }
 

@@ -122,7 +122,7 @@ func (w *world) locker(opts ...redlock.Option) *redlock.Locker {
 func (w *world) connected(opts ...redlock.Option) *redlock.Locker {
 	w.t.Helper()
 	l := w.locker(opts...)
-	require.NoError(w.t, l.Init(w.t.Context()))
+	require.NoError(w.t, l.InitForce(w.t.Context()))
 	return l
 }
 
@@ -133,7 +133,7 @@ func (w *world) process() *redlock.Locker {
 	}
 	l := w.locker()
 	locktest.StopListWatch(l)
-	require.NoError(w.t, errors.Join(l.Init(w.ctx), l.Do(w.ctx, "warm", nothing)))
+	require.NoError(w.t, errors.Join(l.InitForce(w.ctx), l.Do(w.ctx, "warm", nothing)))
 	return l
 }
 

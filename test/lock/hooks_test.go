@@ -360,7 +360,7 @@ func TestWithHooks_ReportsEachOutageOnce_OnRedis(t *testing.T) {
 				redlock.WithHooks(redlock.Hooks{
 					NodeDown: func(e redlock.NodeEvent) { downs[which(e)].Add(1) }, NodeUp: func(e redlock.NodeEvent) { ups[which(e)].Add(1) },
 				}))
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 
 			ctx, stop := context.WithCancel(t.Context())
 			var work sync.WaitGroup

@@ -202,7 +202,7 @@ func TestHeld_FindsEveryLockOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 4)
 		l := locktest.OverFake(t, f.Votes(3))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		var want []string
 		for i := range 20 {
 			want = append(want, fmt.Sprintf("n%02d", i))
@@ -242,7 +242,7 @@ func TestHeld_FindsEveryLockOfACluster_OnRedis(t *testing.T) {
 
 	l := newLocker(t, redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}, Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3),
 		redlock.WithTTL(3*time.Second), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	want := []string{"a", "b", "c", "d"}
 	for _, name := range want {
 		lease := acquire(t, l, name)
@@ -359,7 +359,7 @@ func TestBusy_DoubtsALockOfAClusterOnlyBesideASilentMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := locktest.NewFakeCluster(3, 3)
 		l := newLocker(t, c.Votes(3))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		defer acquire(t, l, "x", redlock.WithoutRenewal()).Err()
 		synctest.Wait()
 		for _, n := range c.Mems[1:] {
@@ -492,7 +492,7 @@ func TestBusy_ListsWaitersWithoutAHolder(t *testing.T) {
 			if f := locktest.NewFakeCluster(4, 4); cluster {
 				l, other = locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
 			}
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 
 			permit, err := redlock.NewSemaphore(l, "pool", 1).Acquire(t.Context())
 			require.NoError(t, err)

@@ -429,7 +429,7 @@ func TestWithReentry_NestsAReaderInItsShard(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		mems := locktest.MemNodes(2)
 		s := redlock.Shard(newLocker(t, locktest.NodesAt(mems, 0)), newLocker(t, locktest.NodesAt(mems, 1)))
-		require.NoError(t, s.Init(w.ctx))
+		require.NoError(t, s.InitForce(w.ctx))
 		for _, name := range []string{"a", "b", "c", "d"} {
 			read := func(ctx context.Context) error { return s.DoShared(ctx, name, nothing, redlock.WithReentry()) }
 			require.NoError(t, errors.Join(s.Do(w.ctx, name, read), s.DoShared(w.ctx, name, read)), name)

@@ -517,7 +517,7 @@ func TestRenewal_GoesOnWhenTheApplicationsPoolIsFull_OnRedis(t *testing.T) {
 
 	const ttl = 3 * time.Second
 	l := newLocker(t, nodes, crowd.hooks(), redlock.WithNodeTimeout(ttl/3))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease := acquire(t, l, "x", redlock.WithTTL(ttl))
 
 	crowd.join(t, l, 2000)

@@ -417,7 +417,7 @@ func TestWithMinHold_LeavesNoKeyAndNoWarning(t *testing.T) {
 		for _, window := range []time.Duration{5 * time.Second, time.Minute} {
 			inCase(t, mode+" "+window.String(), setup{nodes: 1, delay: time.Millisecond, opts: opts}, func(t *testing.T, w *world) {
 				first, second := locktest.NewListHost(t, w.list(), w.opts...), locktest.NewListHost(t, w.list(), w.opts...)
-				require.NoError(t, first.Init(w.ctx))
+				require.NoError(t, first.InitForce(w.ctx))
 				atStart := first.Said() // Init warns of a server that has just started
 				try := func(host *locktest.ListHost) (*redlock.Lease, error) {
 					return host.TryAcquire(w.ctx, "message:7", redlock.WithTTL(window), redlock.WithMinHold(window))

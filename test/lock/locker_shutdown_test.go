@@ -153,7 +153,7 @@ func TestShutdown_ReachesAllGroups(t *testing.T) {
 		var groups []*redlock.Locker
 		for _, name := range []string{"a", "b"} {
 			l := redlocktest.NewNamedNodes(name, 1).NewLocker(t)
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			groups = append(groups, l)
 		}
 		sharded := redlock.Shard(groups...)

@@ -352,7 +352,7 @@ func TestAcquire_WorksWithoutOptionalCommands_OnRedis(t *testing.T) {
 			var log bytes.Buffer
 			opts := []redlock.Option{logTo(&log), redlock.WithNodeTimeout(2 * time.Second)}
 			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
-			require.NoError(t, newLocker(t, nodes, redlock.WithNodeTimeout(2*time.Second)).Init(t.Context())) // it warns of new servers
+			require.NoError(t, newLocker(t, nodes, redlock.WithNodeTimeout(2*time.Second)).InitForce(t.Context())) // it warns of new servers
 			lifeCycle(t, a, b)
 
 			for _, r := range a.Check(t.Context()) {

@@ -32,7 +32,7 @@ func lacking(t *testing.T, rules string) (*locktest.ACLServers, *redlock.Locker)
 	t.Helper()
 	a := locktest.StartACL(t, 1)
 	l := patientLocker(t, a)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	a.Allow(t, a.Rules+" "+rules)
 	return a, l
 }
@@ -41,7 +41,7 @@ func TestMissingCommand_OnAMinorityStopsNoLock_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	a := locktest.StartACL(t, 3)
-	require.NoError(t, patientLocker(t, a).Init(t.Context()))
+	require.NoError(t, patientLocker(t, a).InitForce(t.Context()))
 
 	for rule := range strings.FieldsSeq(diag.CommandRules) {
 		command := strings.TrimPrefix(rule, "+")

@@ -41,7 +41,7 @@ func onCaches(t *testing.T, policy string, test func(t *testing.T, mems memNodes
 				mems := memNodes(locktest.MemNodes(n))
 				mems.each(func(m *memnode.Node) { m.SetMaxMemory(1<<20, policy) })
 				a, b := locktest.OverMem(t, mems, cacheMode, locktest.NoLog), locktest.OverMem(t, mems, cacheMode, locktest.NoLog)
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 				test(t, mems, a, b)
 			})
 		})
@@ -140,7 +140,7 @@ func TestWithCacheMode_KeepsEveryKindOfLease_OnRedis(t *testing.T) {
 
 	a := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
 	b := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 
 	evict := func() { evictVolatile(t, servers[0].admin) }
 	for _, call := range cacheCalls() {
@@ -190,7 +190,7 @@ func TestWithCacheMode_KeepsEveryKindOfLeaseOnSentinelAndCluster(t *testing.T) {
 		g := locktest.StartGroup(t, volatileServer...)
 		a := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, cacheMode, patient, locktest.NoLog)
 		b := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, cacheMode, patient, locktest.NoLog)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		play(t, a, b, g.Master)
 	})
 
@@ -357,7 +357,7 @@ func TestWithCacheMode_SweepsTheBucketsThatNobodyUses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := locktest.NewFakeCluster(1, 1)
 		crashed := locktest.OverFake(t, c.Votes(1, 0), cacheMode, locktest.NoLog)
-		require.NoError(t, crashed.Init(t.Context()))
+		require.NoError(t, crashed.InitForce(t.Context()))
 		for i := range 20 {
 			acquire(t, crashed, fmt.Sprint(i))
 		}
@@ -400,7 +400,7 @@ func TestWithCacheMode_AcquiresInOneRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 40 * time.Millisecond
 		mems := locktest.MemNodes(3)
-		require.NoError(t, locktest.OverMem(t, mems, cacheMode).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, mems, cacheMode).InitForce(t.Context()))
 		l := locktest.Far(t, mems, func(int) time.Duration { return roundTrip }, nil, cacheMode)
 		for i := range 50 {
 			memNodes(mems).EvictAll()

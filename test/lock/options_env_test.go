@@ -59,7 +59,7 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 	defer l.Close()
 	require.Contains(t, log.String(), "REDLOCK_NODE is not read; is it meant for REDLOCK_NODES?")
 
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease := acquire(t, l, "job")
 	left := client.PTTL(t.Context(), "shop:job").Val()
 	require.Greater(t, left, 30*time.Second)
@@ -69,7 +69,7 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 	other, err := redlock.FromEnv(redlock.WithKeyPrefix("other:"), redlock.WithTTL(5*time.Second))
 	require.NoError(t, err)
 	defer other.Close()
-	require.NoError(t, other.Init(t.Context()))
+	require.NoError(t, other.InitForce(t.Context()))
 	lease = acquire(t, other, "job")
 	require.LessOrEqual(t, client.PTTL(t.Context(), "other:job").Val(), 5*time.Second, "what the program says comes first")
 	require.NoError(t, lease.Release(t.Context()))

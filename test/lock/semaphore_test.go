@@ -490,7 +490,7 @@ func TestSemaphore_IsWokenInACluster(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFakeCluster(4, 4)
 				a, b := locktest.OverFake(t, f.Votes(votes)), locktest.OverFake(t, f.Votes(votes))
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 
 				w := callersOnly(t)
 				for i, lease := range w.fill(a, permits) {
@@ -538,7 +538,7 @@ func TestSemaphore_IsWokenAfterASlowReleaseInACluster(t *testing.T) {
 				}
 
 				a, b := locktest.OverFake(t, f.Votes(c.votes), c.opts...), locktest.OverFake(t, f.Votes(c.votes), c.opts...)
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 				w := callersOnly(t)
 				defer w.callers.Wait()
 

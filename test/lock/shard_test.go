@@ -93,7 +93,7 @@ func TestShard_IsolatesAFailedGroup(t *testing.T) {
 		}
 		s, twin := redlock.Shard(all...), redlock.Shard(twins[2], twins[0], twins[1])
 		ctx := t.Context()
-		require.NoError(t, s.Init(ctx))
+		require.NoError(t, s.InitForce(ctx))
 
 		for i := range 3 {
 			nodes[0].At(i).Kill()
@@ -136,7 +136,7 @@ func TestShard_LocksSeveralNamesOfOneGroupOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all, _ := groups(t, 3)
 		s, ctx := redlock.Shard(all...), t.Context()
-		require.NoError(t, s.Init(ctx))
+		require.NoError(t, s.InitForce(ctx))
 
 		in := make(map[int][]string)
 		for i, g := range homes(t, s, all)[:60] {
@@ -218,7 +218,7 @@ func TestWithGroupName_KeepsLocksWhenANodeIsReplaced(t *testing.T) {
 			return redlock.Shard(locktest.OverList(t, locktest.ListOf(mems, a), 0, redlock.WithGroupName(name)), locktest.OverList(t, locktest.ListOf(mems, second), 0))
 		}
 		unnamed := over(first, "")
-		require.NoError(t, unnamed.Init(t.Context()))
+		require.NoError(t, unnamed.InitForce(t.Context()))
 		name := locktest.OverList(t, locktest.ListOf(mems, first), 0).GroupName()
 		named := over(first, name)
 
@@ -251,7 +251,7 @@ func TestShard_ListsAllGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, mems := t.Context(), locktest.MemNodes(3)
 		s := redlock.Shard(groupsOver(t, mems)...)
-		require.NoError(t, s.Init(ctx))
+		require.NoError(t, s.InitForce(ctx))
 		var leases []*redlock.Lease
 		for i := range 9 {
 			require.NoError(t, s.Do(ctx, fmt.Sprint("job", i), nothing, redlock.WithOncePer(time.Hour)))
@@ -292,7 +292,7 @@ func TestShard_FindsAJobAndAHolderInTheirGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		s := redlock.Shard(groupsOver(t, locktest.MemNodes(3))...)
-		require.NoError(t, s.Init(ctx))
+		require.NoError(t, s.InitForce(ctx))
 		for i := range 9 { // enough names to reach every group
 			name := fmt.Sprint("job", i)
 			require.NoError(t, s.Do(ctx, name, nothing, redlock.WithOncePer(time.Hour)))
@@ -334,7 +334,7 @@ func TestShard_RedeemsInTheGroupThatIssued(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				groups := groupsOver(t, mems)
 				s := redlock.Shard(groups...)
-				require.NoError(t, s.Init(t.Context()))
+				require.NoError(t, s.InitForce(t.Context()))
 				tickets, keys := ticketsOf(t, groups[1], older), mems[2].Keys()
 
 				mems[1].RefuseAll(errors.New("BUSY")) // a restart would end its tickets
@@ -363,7 +363,7 @@ func TestShard_RefusesAnExpiredTicket(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		groups := append(groupsOver(t, mems[:2]), locktest.OverMem(t, mems[2:], redlock.WithKeyPrefix("other:")))
 		s := redlock.Shard(groups...)
-		require.NoError(t, s.Init(t.Context()))
+		require.NoError(t, s.InitForce(t.Context()))
 		older := ticketsOf(t, groups[1], true)
 		time.Sleep(2 * time.Hour)
 		named := ticketsOf(t, groups[1], false)
@@ -417,7 +417,7 @@ func TestShard_WarnsOfRecordsThatStayBehind(t *testing.T) {
 		ctx, mems := t.Context(), locktest.MemNodes(3)
 		groups := groupsOver(t, mems, logTo(&log))
 		was, now := redlock.Shard(groups[0]), redlock.Shard(groups[:2]...)
-		require.NoError(t, was.Init(ctx))
+		require.NoError(t, was.InitForce(ctx))
 		for kind, moving := range map[string]int{"job": 1, "crash": 2, "ticket": 3, "fence": 4} {
 			for i := 0; moving > 0; i++ {
 				name := fmt.Sprint(kind, i)
@@ -431,17 +431,17 @@ func TestShard_WarnsOfRecordsThatStayBehind(t *testing.T) {
 		require.Empty(t, warningsOf(t, was))
 		log.Reset()
 
-		require.NoError(t, now.Init(ctx))
+		require.NoError(t, now.InitForce(ctx))
 		require.Contains(t, log.String(), "from_group=0 jobs=1 crash_pauses=2 tickets=3 fencing_counters=4")
 		require.Regexp(t, `^mem0: .*\(jobs: 1, crash pauses: 2, tickets: 3, fencing counters: 4\)\n$`, warningsOf(t, now))
 		time.Sleep(time.Minute)
 		log.Reset()
-		require.NoError(t, now.Init(ctx))
+		require.NoError(t, now.InitForce(ctx))
 		require.Empty(t, log.String(), "no group is new")
 
 		mems[0].Refuse(backend.Keys, errors.New("BUSY"))
 		require.Contains(t, warningsOf(t, now), "could not be counted")
-		require.NoError(t, redlock.Shard(groups...).Init(ctx))
+		require.NoError(t, redlock.Shard(groups...).InitForce(ctx))
 		require.Regexp(t, `leave their records behind" from_group=0 error=.*BUSY`, log.String())
 		require.NotContains(t, log.String(), "from_group=1", "it has no records")
 	})

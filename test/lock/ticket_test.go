@@ -71,7 +71,7 @@ func TestTicket_PassesTheLeaseToAnotherProcess_OnRedis(t *testing.T) {
 	t.Parallel()
 	a := locktest.StartACL(t, 3)
 	giver, taker := a.Locker(t, time.Second), a.Locker(t, time.Second)
-	require.NoError(t, giver.Init(t.Context()))
+	require.NoError(t, giver.InitForce(t.Context()))
 
 	old := acquire(t, giver, "x", redlock.WithFencing(), redlock.WithLabel("web"))
 	require.NoError(t, taker.AskFor(t.Context(), "x"))

@@ -55,7 +55,7 @@ func TestAcquire_SendsOnePlainSetForAFreeLock_OnRedis(t *testing.T) {
 	a := locktest.StartACL(t, 1)
 	l := a.Locker(t, 5*time.Second)
 	locktest.StopListWatch(l)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "warm", nothing))
 
 	require.NoError(t, a.Admins[0].ConfigResetStat(t.Context()).Err())
@@ -466,7 +466,7 @@ func TestAcquire_WaitsWithFewRights_OnRedis(t *testing.T) {
 			for range 3 {
 				all = append(all, locktest.OverRealGroup(t, a.Nodes, locktest.NoLog))
 			}
-			require.NoError(t, all[0].Init(t.Context()))
+			require.NoError(t, all[0].InitForce(t.Context()))
 			for _, k := range kinds {
 				if less == "-@sortedset" && k.name == readerKind.name {
 					continue // readers are a sorted set

@@ -135,7 +135,7 @@ func TestRelease_WakesThroughTheNewMasterOfASentinelGroup(t *testing.T) {
 				g := &sentinel.Group{Name: "g", Addrs: addrs, Wire: slowToSubscribe{f, time.Now().Add(dial)}}
 				a := locktest.OverGroup(t, f)
 				b := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)}, withTTLs(time.Second)...)
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 
 				for _, mem := range f.Mems {
 					mem.Put(locktest.DefaultPrefix+"other", "held", 2*time.Minute)
@@ -348,7 +348,7 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 			servers := startServers(t, 3)
 			nodes, opts := servers.restricted(t, rule), withTTLs(longTTL, redlock.WithNodeTimeout(ttl/2))
 			a, b := newLocker(t, nodes, opts...), newLocker(t, nodes, opts...)
-			require.NoError(t, a.Init(t.Context()))
+			require.NoError(t, a.InitForce(t.Context()))
 
 			if rule == "+@all" {
 				ctx, cancel := context.WithCancel(t.Context())

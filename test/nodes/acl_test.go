@@ -40,7 +40,7 @@ func TestPrintedPermissionsSuffice_OnEachVersion(t *testing.T) {
 		require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
 	}
 	l, other := a.Locker(t, time.Second), a.Locker(t, time.Second)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	lease, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"), redlock.WithFencing())
 	require.NoError(t, err)
@@ -118,7 +118,7 @@ func TestACLOfACluster(t *testing.T) {
 	a.Nodes = redlock.Cluster(&redis.ClusterOptions{Addrs: c.Addrs(), Username: locktest.ACLUser, Password: locktest.ACLPassword}, 3)
 
 	l := a.Locker(t, 5*time.Second)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
 		_, err := l.Inspect(ctx, "x")
 		return err
@@ -146,7 +146,7 @@ func TestACLOfSentinels(t *testing.T) {
 	})}
 
 	l := a.Locker(t, 5*time.Second)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 
 	w := locktest.NodesOf(l).Groups[0]
@@ -205,7 +205,7 @@ func TestAMissingPermissionIsNamed_OnEachVersion(t *testing.T) {
 	t.Parallel()
 	a := locktest.StartACL(t, 1)
 	l := a.Locker(t, 5*time.Second)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	for word := range strings.FieldsSeq(a.Rules) {
 		name, ok := strings.CutPrefix(word, "+")
@@ -333,7 +333,7 @@ func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
 
 	// A user, over TLS and over a socket, has the lock's whole life.
 	l := over("rediss://locker:s3cret@"+s.tls+"?ca_file="+a.file("ca")+own, "unix://locker:s3cret@"+other.socket)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(ctx context.Context) error {
 		_, err := l.TryAcquire(context.WithoutCancel(t.Context()), "x")
 		require.ErrorIs(t, err, redlock.ErrHeld)

@@ -112,7 +112,7 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		l, err := redlock.New([]redlock.Node{redlock.Master(opt)}, locktest.NoLog)
 		require.NoError(t, err)
 		if i == 0 {
-			require.NoError(t, l.Init(ctx))
+			require.NoError(t, l.InitForce(ctx))
 		}
 		lockers = append(lockers, l)
 		callers.Go(func() {

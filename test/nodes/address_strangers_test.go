@@ -78,7 +78,7 @@ func (h *alertedHost) timeToLock(t *testing.T) time.Duration {
 func sealNew(t *testing.T, nodes []redlock.Node, opts ...redlock.Option) {
 	t.Helper()
 	operator := locktest.NewListHost(t, nodes, opts...)
-	require.NoError(t, operator.Init(t.Context()))
+	require.NoError(t, operator.InitForce(t.Context()))
 	require.NoError(t, operator.Close())
 }
 
@@ -185,7 +185,7 @@ func TestLoneClusterServer_ItsClientReturnsFromAStranger(t *testing.T) {
 		showClients(other.Mems, hugeCrowd) // which must not delay the return
 		network := locktest.NewClusterNet(ours)
 		h := newAlertedHost(t, network.Votes(1, addr))
-		require.NoError(t, h.Init(t.Context()))
+		require.NoError(t, h.InitForce(t.Context()))
 
 		network.Lead(addr, other, 0)
 		ours.Mems[0].Reset()
@@ -209,7 +209,7 @@ func TestClusterOfOneShard_IsKeptWhileItsReplicaRestarts(t *testing.T) {
 		ours.ListReplica(1, 0)
 		network := locktest.NewClusterNet(ours, other)
 		h := newAlertedHost(t, network.Votes(1, locktest.FakeAddr(0), locktest.FakeAddr(1)))
-		require.NoError(t, h.Init(t.Context()))
+		require.NoError(t, h.InitForce(t.Context()))
 
 		network.Lead(locktest.FakeAddr(0), other, 0)
 		ours.Mems[0].Kill()
@@ -229,7 +229,7 @@ func TestClusterStranger_GetsNoWriteInAnyMode(t *testing.T) {
 				ours, other := locktest.NewFakeCluster(3, 3), locktest.NewOtherCluster(1, 1)
 				network := behindSeedName(ours, other)
 				h := newAlertedHost(t, network.Votes(3, seedName), opts...)
-				require.NoError(t, h.Init(t.Context()))
+				require.NoError(t, h.InitForce(t.Context()))
 
 				network.Lead(locktest.FakeAddr(2), other, 0)
 				ours.Mems[2].Reset()
@@ -309,7 +309,7 @@ func TestClusterWithoutAMajority_IsLeftWhenItsNameHasMoved(t *testing.T) {
 			network := locktest.NewClusterNet(old, anew)
 			sealNew(t, network.Votes(3, locktest.AddrIn(1, 0)))
 			h := newAlertedHost(t, network.Votes(3, locktest.FakeAddr(0)))
-			require.NoError(t, h.Init(t.Context()))
+			require.NoError(t, h.InitForce(t.Context()))
 
 			old.Mems[1].Kill()
 			old.Mems[2].Kill()
@@ -352,7 +352,7 @@ func TestClusterName_IsProbedLessOftenInACrowd(t *testing.T) {
 			showClients(f.Mems, clients)
 			network := behindSeedName(f)
 			h := newAlertedHost(t, network.Votes(3, seedName))
-			require.NoError(t, h.Init(t.Context()))
+			require.NoError(t, h.InitForce(t.Context()))
 			h.lockThroughout(t, nodeset.ListsEvery)
 
 			before := network.Dials()
@@ -370,7 +370,7 @@ func TestSentinelName_WarnsLessOftenInACrowd(t *testing.T) {
 		showClients(g.Mems, probingCrowd)
 		addrs := []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
 		h := newAlertedHost(t, []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "g", Addrs: addrs, Wire: g})})
-		require.NoError(t, h.Init(t.Context()))
+		require.NoError(t, h.InitForce(t.Context()))
 
 		g.LeadTo("other", otherMaster, 0)
 		h.lockThroughout(t, crowdedSpan)
@@ -385,7 +385,7 @@ func TestCheck_ProbesAtOnceInACrowd(t *testing.T) {
 		showClients(ours.Mems, hugeCrowd)
 		network := behindSeedName(ours, other)
 		h := newAlertedHost(t, network.Votes(3, seedName))
-		require.NoError(t, h.Init(t.Context()))
+		require.NoError(t, h.InitForce(t.Context()))
 
 		network.Lead(seedName, other, 0)
 
@@ -482,7 +482,7 @@ func TestSentinelName_LeadsToOtherSentinels(t *testing.T) {
 				g := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(ourMaster, 1)
 				addrs := []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
 				h := newAlertedHost(t, []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "g", Addrs: addrs, Wire: g})})
-				require.NoError(t, h.Init(t.Context()))
+				require.NoError(t, h.InitForce(t.Context()))
 				play(t, g, h)
 			})
 		})

@@ -199,7 +199,7 @@ func TestServerVotesAQuarantineAfterTheAddressHasLedBack(t *testing.T) {
 func TestAddress_IsLeftAfterItHasLedToAServerWithOtherSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stranger := memnode.New("stranger", nil)
-		require.NoError(t, locktest.OverAddress(t, stranger.Dialer(), redlock.WithMaxTTL(time.Minute)).Init(t.Context()))
+		require.NoError(t, locktest.OverAddress(t, stranger.Dialer(), redlock.WithMaxTTL(time.Minute)).InitForce(t.Context()))
 		p := locktest.NewAddress(t)
 		p.One.Lead(stranger)
 		_, err := p.A.TryAcquire(t.Context(), "x")
@@ -267,7 +267,7 @@ func TestSpareConnectionsLeaveRoomForClients(t *testing.T) {
 	t.Parallel()
 	primary, _, _ := pairOf(t, "--maxclients", "60")
 	servers := []*redisproc.Server{primary}
-	require.NoError(t, locktest.OverServers(t, servers).Init(t.Context()))
+	require.NoError(t, locktest.OverServers(t, servers).InitForce(t.Context()))
 	for i := range 35 {
 		_, err := locktest.OverServers(t, servers).Acquire(t.Context(), strconv.Itoa(i), redlock.WithWait(10*time.Second))
 		require.NoError(t, err)
@@ -310,7 +310,7 @@ func TestAddress_ALongerTTLSurvivesSlowerAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := farDeployment{mems: locktest.MemNodes(1)}
 		l := locktest.OverMem(t, d.mems, locktest.NoLog, redlock.WithMaxTTL(highTTL))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 
 		var leases []*redlock.Lease
 		for i := range phases {

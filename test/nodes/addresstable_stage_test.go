@@ -131,7 +131,7 @@ func (s *addressStage) nodesAt(hosts []string) []redlock.Node {
 // initialise seals the new servers at these hosts.
 func (s *addressStage) initialise(hosts []string, opts ...redlock.Option) {
 	admin := newAddressClient(s.t, "admin", s.nodesAt(hosts), opts...)
-	require.NoError(s.t, admin.Init(s.t.Context()))
+	require.NoError(s.t, admin.InitForce(s.t.Context()))
 	require.NoError(s.t, admin.Close())
 }
 

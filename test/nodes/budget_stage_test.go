@@ -392,7 +392,7 @@ func playCell(t *testing.T, kind budgetKind, load budgetLoad, fault budgetFault)
 			s.opts = []redlock.Option{redlock.WithCacheMode()}
 		}
 		operator := s.locker(s.network.NewClient())
-		require.NoError(t, operator.Init(ctx))
+		require.NoError(t, operator.InitForce(ctx))
 		require.NoError(t, operator.Close())
 
 		client := s.network.NewClient()

@@ -229,7 +229,7 @@ func TestBudget_ACallAfterARest(t *testing.T) {
 				s := &budgetStage{T: t, network: locktest.NewNetwork()}
 				kind.build(s)
 				l := s.locker(s.network.NewClient())
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				pairTimes(t, l, "job")
 				time.Sleep(40 * time.Second)
 

@@ -42,7 +42,7 @@ type lists struct {
 func (c lists) start(t *testing.T) *redlock.Locker {
 	t.Helper()
 	was := locktest.OverList(t, c.from, 0, locktest.NoLog)
-	require.NoError(t, was.Init(t.Context()))
+	require.NoError(t, was.InitForce(t.Context()))
 	return was
 }
 
@@ -695,7 +695,7 @@ func TestAChangeFetchesNoLargeValue(t *testing.T) {
 	require.NoError(t, err)
 	opts := []redlock.Option{redlock.WithKeyPrefix("cache:"), redlock.WithNodeTimeout(locktest.RealTimeout), redlock.WithMaxTTL(5 * time.Second), redlock.WithTTL(5 * time.Second), locktest.NoLog}
 	was := locktest.OverList(t, nodes, 0, opts...)
-	require.NoError(t, was.Init(t.Context()))
+	require.NoError(t, was.InitForce(t.Context()))
 	const fill = `for i = 1, ARGV[1] do redis.call('SET', 'cache:' .. i, string.rep('v', ARGV[2]), 'EX', 3600) end return 0`
 	require.NoError(t, a.Admins[0].Eval(t.Context(), fill, nil, keys, size).Err())
 	_, token := ticketFor(t, was, "x", time.Hour)
@@ -714,7 +714,7 @@ func TestAMoveOfRealServersUnderTheACL(t *testing.T) {
 	patient := []redlock.Option{redlock.WithNodeTimeout(locktest.RealTimeout), redlock.WithMaxTTL(2 * time.Second), redlock.WithTTL(2 * time.Second)}
 	c := lists{from: a.Nodes[:1], to: a.Nodes[1:], opts: patient}
 	was := locktest.OverList(t, c.from, 0, append(patient, locktest.NoLog)...)
-	require.NoError(t, was.Init(t.Context()))
+	require.NoError(t, was.InitForce(t.Context()))
 	require.NoError(t, tryOnce(t, was, "job", hourly))
 	beginPause(t, was, "paused", hoursPause)
 	ahead := time.Now().Add(10 * time.Minute).UnixMicro()
@@ -805,7 +805,7 @@ func TestAMoveLeavesThePausesOfALongerPrefixAlone(t *testing.T) {
 		c.start(t)
 		longer := redlock.WithKeyPrefix("lock:billing:")
 		was := locktest.OverList(t, c.from, 0, longer, locktest.NoLog)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		beginPause(t, was, "old", hoursPause)
 
 		now := locktest.OverList(t, c.to, 1, longer, locktest.NoLog)
@@ -825,7 +825,7 @@ func TestAMoveToAClusterUsesTheLockersBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, bucket := locktest.ListOf(otherMems("m", 3), oldList), redlock.WithBucket("tenant")
 		was := locktest.OverList(t, from, 0, bucket, locktest.NoLog)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		beginPause(t, was, "x", hoursPause)
 
 		now := locktest.OverList(t, locktest.NewFakeCluster(3, 3).Votes(3), 1, bucket, locktest.NoLog)

@@ -131,7 +131,7 @@ func newMoveStage(t *testing.T, kind nodeKind, cacheMode bool, opts ...redlock.O
 	s.next = startMoveSide(t, kind, args...)
 	s.name = proxyBefore(t, s.old.entry)
 	s.nameURL = s.old.urlAt(s.name.Addr())
-	require.NoError(t, s.newLocker(s.old.url, s.settings...).Init(t.Context()))
+	require.NoError(t, s.newLocker(s.old.url, s.settings...).InitForce(t.Context()))
 	require.NoError(t, s.runJob(s.old.url))
 
 	s.startClient("old client", s.old.url, moveLocks)

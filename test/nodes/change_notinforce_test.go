@@ -36,7 +36,7 @@ func usedList(t *testing.T) (mems []*memnode.Node, l *redlock.Locker, ticket str
 	t.Helper()
 	mems = locktest.MemNodes(3)
 	l = locktest.OverList(t, locktest.NodesAt(mems, 0, 1, 2), 1, locktest.NoLog)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "job", func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour)))
 	lease, err := l.Acquire(t.Context(), "given")
 	require.NoError(t, err)
@@ -173,7 +173,7 @@ func TestRetiredCluster_FailsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		calls := answering(t.Context(), "")
 		delete(calls, "Redeem")
 

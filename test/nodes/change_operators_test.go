@@ -314,7 +314,7 @@ func playOperators(t *testing.T, seed int) {
 	}()
 
 	first := d.history[0].other
-	require.NoError(t, d.newLocker(first, locktest.ListOf(d.mems, first.servers())).Init(t.Context()))
+	require.NoError(t, d.newLocker(first, locktest.ListOf(d.mems, first.servers())).InitForce(t.Context()))
 	d.give(first)
 
 	var trouble sync.WaitGroup

@@ -27,7 +27,7 @@ func TestReconfigureMovesADeployment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		lease, err := was.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -65,7 +65,7 @@ func TestReconfigureNeedsBothLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		from := locktest.ListOf(mems, oldList)
 
@@ -104,7 +104,7 @@ func TestReconfigureInterrupted(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(5)
 				was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-				require.NoError(t, was.Init(t.Context()))
+				require.NoError(t, was.InitForce(t.Context()))
 				now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 				from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
 
@@ -149,11 +149,11 @@ func TestReconfigureRefuses(t *testing.T) {
 		from := locktest.ListOf(mems, oldList)
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 4).Reconfigure(t.Context(), from), "nothing to move")
 
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		require.ErrorContains(t, locktest.OverList(t, locktest.ListOf(mems, newList), 3).Reconfigure(t.Context(), from),
 			"otherwise use 4, and give it")
 
-		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).Init(t.Context()))
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{5}), 0).InitForce(t.Context()))
 		err := locktest.OverList(t, locktest.ListOf(mems, []int{3, 4, 5}), 4).Reconfigure(t.Context(), from)
 		require.ErrorIs(t, err, redlock.ErrConfig, "a node of somebody else")
 		require.ErrorContains(t, err, "node mem5: is new to the list, but has a seal of its own")
@@ -170,7 +170,7 @@ func TestRetire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(4)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0}), 0).Retire(t.Context()))
 		synctest.Wait()
@@ -194,7 +194,7 @@ func TestReconfigureAfterAnUndoThatStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		now := locktest.OverList(t, locktest.ListOf(mems, newList), 1)
 		from, to := locktest.ListOf(mems, oldList), locktest.ListOf(mems, newList)
 
@@ -218,7 +218,7 @@ func TestReconfigureAfterAnUndoThatStopped(t *testing.T) {
 func TestReconfigureOneServerUnderTwoNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
-		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, oldList), 0).Init(t.Context()))
+		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, oldList), 0).InitForce(t.Context()))
 		from := locktest.ListOf(mems, oldList)
 		locktest.SetAddress(&from[2], "elsewhere")
 
@@ -242,7 +242,7 @@ func moveUnderFaults(t *testing.T, rnd *rand.Rand) {
 	lists := [][2][]int{{{0, 1, 2}, {2, 3, 4}}, {{0, 1, 2}, {3, 4, 5}}, {{0, 1, 2}, {0, 1, 2, 3, 4}}, {{0, 1, 2, 3, 4}, {2, 3, 4, 5, 6}}, {{0, 1, 2}, {0, 1, 3}}}
 	pair := lists[rnd.IntN(len(lists))]
 	was := locktest.OverList(t, locktest.ListOf(mems, pair[0]), 0)
-	require.NoError(t, was.Init(t.Context()))
+	require.NoError(t, was.InitForce(t.Context()))
 
 	// A client of each list acquires the lock again and again, and checks that its rival has no valid lease.
 	end := time.Now().Add(25 * time.Second)
@@ -386,7 +386,7 @@ func TestReconfigureOfClustersAndGroups(t *testing.T) {
 
 func moveBetween(t *testing.T, from, to func() []redlock.Node, rnd *rand.Rand) {
 	was, now := locktest.OverList(t, from(), 0), locktest.OverList(t, to(), 1)
-	require.NoError(t, was.Init(t.Context()))
+	require.NoError(t, was.InitForce(t.Context()))
 
 	// A client of each list acquires the lock again and again, and checks that the other has no valid lease.
 	clients := map[string]*redlock.Locker{"old": locktest.OverList(t, from(), 0), "new": locktest.OverList(t, to(), 1)}
@@ -450,7 +450,7 @@ func TestReconfigureOneClusterInTwoShapes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(5, 5)
 		was := locktest.OverList(t, f.Votes(3), 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		lease, err := was.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
 

@@ -160,7 +160,7 @@ var refusals = map[string]refusal{
 		}, move("012", "345", 0), "otherwise use 1, and give it", move("012", "345", 1), "345", 1,
 	},
 	"the new servers had Init": {
-		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).Init(t.Context())) },
+		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).InitForce(t.Context())) },
 		move("012", "345", 1), "retire it (Locker.Retire)", retireAnd("345", move("012", "345", 1)), "345", 1,
 	},
 	"a part of the old list": {nil, move("01", "345", 1), "give all nodes", move("012", "345", 1), "345", 1},

@@ -378,7 +378,7 @@ func TestCloseEndsAChange(t *testing.T) {
 func TestAShardIsResealedWholeOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		require.NoError(t, f.Client("345", 0).Init(t.Context()))
+		require.NoError(t, f.Client("345", 0).InitForce(t.Context()))
 		ticketFor(t, f.Client("012", 0), "x", time.Hour)
 		before, longer := f.Seals(), redlock.WithMaxTTL(2*time.Second)
 		require.ErrorContains(t, redlock.Shard(f.Client("012", 0, longer), f.Client("345", 0, longer)).Reseal(t.Context()),
@@ -601,7 +601,7 @@ func TestAResealIsRepeatedAfterAReplacement(t *testing.T) {
 func TestAResealToFewerVotesIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c := locktest.NewFleet(t, "9"), otherFake("c", 3)
-		require.NoError(t, locktest.OverList(t, append(c.Votes(3), f.Nodes("01")...), 0).Init(t.Context()))
+		require.NoError(t, locktest.OverList(t, append(c.Votes(3), f.Nodes("01")...), 0).InitForce(t.Context()))
 		cut := locktest.OverList(t, append(c.Votes(1), f.Cut(locktest.Open, "1").Nodes("01")...), 0)
 		require.ErrorContains(t, cut.Reseal(t.Context()), "must be repeated")
 

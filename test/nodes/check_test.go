@@ -41,7 +41,7 @@ func TestCheck_WarnsOfClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		for _, r := range l.Check(t.Context()) {
 			require.True(t, r.OK)
 			require.Empty(t, found(r, redlock.Warning))
@@ -133,7 +133,7 @@ func TestCheckSaysWhatItCouldNotCheck(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				l := locktest.OverMem(t, mems, locktest.NoLog)
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 
 				c.fault(mems[1])
 				r := l.Check(t.Context())
@@ -188,7 +188,7 @@ func TestHealthFollowsTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		h := l.Health(t.Context())
 		require.NoError(t, h.Err(), "the first call of all connects")
 		require.Equal(t, 3, h.Voting())
@@ -229,7 +229,7 @@ func TestHealthThatIsCutShortBlamesNoNode(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				l := locktest.OverMem(t, mems, locktest.NoLog)
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				for _, m := range mems {
 					m.Delay(locktest.NodeTimeoutOf(l) / 2)
 				}
@@ -276,7 +276,7 @@ func TestHealthAloneEndsTheQuarantine(t *testing.T) {
 func TestHealthOfAnotherSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
-		require.NoError(t, locktest.OverMem(t, mems).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, mems).InitForce(t.Context()))
 		require.ErrorIs(t, locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Minute), locktest.NoLog).Health(t.Context()).Err(), redlock.ErrConfig)
 	})
 }
@@ -284,7 +284,7 @@ func TestHealthOfAnotherSetting(t *testing.T) {
 func TestHealthCountsLeasesAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.MemNodes(1))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		count := func(leases, waiting int) {
 			t.Helper()
 			synctest.Wait()
@@ -322,7 +322,7 @@ func TestHealthOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.Equal(t, 3, l.Health(t.Context()).Voting())
 
 		f.Give(f.Those(1), 0, 9)
@@ -342,7 +342,7 @@ func TestHealthOfACluster(t *testing.T) {
 func TestHealthOfARealServer(t *testing.T) {
 	ctx, servers := t.Context(), redistest.Start(t, 1, redisproc.Options{})
 	l := locktest.OverServers(t, servers, redlock.WithNodeTimeout(5*time.Second))
-	require.NoError(t, l.Init(ctx))
+	require.NoError(t, l.InitForce(ctx))
 	admin := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
 	defer admin.Close()
 	changes := func() string {
@@ -376,7 +376,7 @@ func TestHealthOfARealServer(t *testing.T) {
 func TestAdviceForAServerThatTakesNoWrites(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	l := locktest.OverServers(t, servers, redlock.WithNodeTimeout(5*time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	admin := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
 	defer admin.Close()
 
@@ -442,7 +442,7 @@ func TestQuorumError_SaysWhenARetrySucceeds(t *testing.T) {
 func TestShortLivedLocker_SealsARestartedMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
-		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+		require.NoError(t, locktest.OverFake(t, f.Votes(3)).InitForce(t.Context()))
 		f.Mems[2].Forget()
 		for i := range f.Mems {
 			f.Delay(i, time.Duration(i+1)*time.Millisecond)
@@ -464,7 +464,7 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
 		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "if no node of the list was ever used, call Locker.Init once; otherwise begin its quarantine with Locker.Seal")
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
 		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)
@@ -561,11 +561,11 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 				}
 
 				l := under("lock:")
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				require.NotContains(t, fmt.Sprint(l.Check(t.Context())), "prefix")
 
 				for _, prefix := range []string{"b:", "{a}:"} {
-					require.NoError(t, under(prefix).Init(t.Context()))
+					require.NoError(t, under(prefix).InitForce(t.Context()))
 				}
 				for _, r := range l.Check(t.Context()) {
 					require.True(t, r.OK)
@@ -575,7 +575,7 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 				}
 
 				for i := range 10 {
-					require.NoError(t, under(fmt.Sprint("lock:", i)).Init(t.Context()))
+					require.NoError(t, under(fmt.Sprint("lock:", i)).InitForce(t.Context()))
 				}
 				r := l.Check(t.Context())[0]
 				require.Len(t, r.OtherPrefixes, 2+10)
@@ -595,7 +595,7 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 	plain, endpoint := redlock.Client(admin), redlock.Endpoint(admin.Options())
 	check := func(n redlock.Node, opts ...redlock.Option) redlock.NodeReport {
 		l := locktest.OverRealGroup(t, []redlock.Node{n}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		r := l.Check(t.Context())[0]
 		require.True(t, r.OK, "%+v", r)
 		return r
@@ -631,7 +631,7 @@ func TestCheckNamesSentinelsThatAreDeadOrDisagree(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
 		f.Quorum = 2
 		l := locktest.OverGroup(t, f)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		warnings := func() string {
 			r := l.Check(t.Context())[0]
 			require.True(t, r.OK, "%+v", r)
@@ -654,7 +654,7 @@ func TestCheckAsksSentinelsThatAreNotListed(t *testing.T) {
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()[:1]})}, redlock.WithNodeTimeout(time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "sentinels")
 
 	require.NoError(t, redistest.Admin(t, g.Sentinels[1]).Do(t.Context(), "sentinel", "set", g.Name, "quorum", 1).Err())
@@ -680,7 +680,7 @@ func TestCheckWarnsIfNoReplicaCanBePromoted(t *testing.T) {
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)})
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	await := func(says string, want bool) {
 		t.Helper()
 		require.EventuallyWithT(t, func(t *assert.CollectT) {

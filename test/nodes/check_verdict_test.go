@@ -94,7 +94,7 @@ func TestVerdictOfEachFaultOnEachKindOfNode(t *testing.T) {
 					client := func() *redlock.Locker {
 						return locktest.OverFake(t, nodes, append(slices.Clip(opts), locktest.NoLog, redlock.WithMaxTTL(time.Minute))...)
 					}
-					require.NoError(t, client().Init(t.Context()))
+					require.NoError(t, client().InitForce(t.Context()))
 					requireVerdict(t, client, texts[0])
 
 					// The acquires of each step seal an empty node, so the next step finds it in quarantine.
@@ -183,7 +183,7 @@ func TestVerdictOfAClusterCountsByLock(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFakeCluster(c.masters, c.masters)
 				client := func() *redlock.Locker { return locktest.OverFake(t, f.Votes(c.votes), locktest.NoLog) }
-				require.NoError(t, client().Init(t.Context()))
+				require.NoError(t, client().InitForce(t.Context()))
 
 				for _, i := range c.down {
 					f.Mems[i].Kill()
@@ -217,7 +217,7 @@ func TestVerdictAfterAFailoverThatNobodyHasNoticed(t *testing.T) {
 				nodes := []redlock.Node{fakeGroupNode(g.FakeGroup), redlock.NodeOver(mems[2].Dialer())}
 				client := func() *redlock.Locker { return locktest.OverFake(t, nodes, locktest.NoLog) }
 				operator := client()
-				require.NoError(t, errors.Join(operator.Init(t.Context()), operator.Close()))
+				require.NoError(t, errors.Join(operator.InitForce(t.Context()), operator.Close()))
 				time.Sleep(time.Hour)
 
 				g.failOver(time.Hour)
@@ -257,7 +257,7 @@ func TestVerdictOfMissingRights(t *testing.T) {
 	client := func() *redlock.Locker {
 		return locktest.OverRealGroup(t, a.Nodes, locktest.NoLog, redlock.WithNodeTimeout(5*time.Second))
 	}
-	require.NoError(t, client().Init(t.Context()))
+	require.NoError(t, client().InitForce(t.Context()))
 	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
 
 	a.Allow(t, a.Rules+" -publish")
@@ -315,7 +315,7 @@ func TestVerdictOfServersThatRefuseWrites(t *testing.T) {
 	client := func() *redlock.Locker {
 		return locktest.OverServers(t, servers, locktest.NoLog, redlock.WithNodeTimeout(5*time.Second))
 	}
-	require.NoError(t, client().Init(t.Context()))
+	require.NoError(t, client().InitForce(t.Context()))
 
 	tellServer(t, servers[0], "config set maxmemory 1")
 	requireVerdict(t, client, "2 of 3 nodes vote: locks are granted, and one more failure stops them")
@@ -330,7 +330,7 @@ func TestVerdictOfARealCluster(t *testing.T) {
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0, "--cluster-require-full-coverage", "no")
 	client := func() *redlock.Locker { return locktest.OverCluster(t, c, 3, locktest.NoLog) }
-	require.NoError(t, client().Init(t.Context()))
+	require.NoError(t, client().InitForce(t.Context()))
 	requireVerdict(t, client, "3 of 3 nodes vote: locks are granted, and 1 server may fail if cluster-require-full-coverage is no")
 
 	c.Masters[2].Kill()

@@ -107,7 +107,7 @@ func (s *clientStage) start(t *testing.T, on topology, which string) clientTarge
 	for _, url := range urls {
 		nodes, err := redlock.ParseNodes(fmt.Sprintf(url, strings.Join(target.addrs, ",")))
 		require.NoError(t, err)
-		require.NoError(t, locktest.OverRealGroup(t, nodes, silently, redlock.WithKeyPrefix(prefixFor(nodes))).Init(t.Context()))
+		require.NoError(t, locktest.OverRealGroup(t, nodes, silently, redlock.WithKeyPrefix(prefixFor(nodes))).InitForce(t.Context()))
 	}
 
 	for _, server := range servers {

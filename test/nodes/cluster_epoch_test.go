@@ -25,7 +25,7 @@ func TestBucket_IsNotQuarantinedWhenItsMasterGetsOtherSlots(t *testing.T) {
 					require.NoError(t, l.Do(t.Context(), name, func(context.Context) error { return nil }, redlock.WithWait(wait)))
 				}
 				first, l := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1))
-				require.NoError(t, first.Init(t.Context()))
+				require.NoError(t, first.InitForce(t.Context()))
 				if client == "idle since the last owner" {
 					lock(l, time.Second)
 				}

@@ -25,7 +25,7 @@ func TestClusterMovedSlotIsNoVoteUntilItsOwnerIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a := locktest.OverFake(t, f.Votes(3))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		k := cluster.BucketFor("lock:x", 1, 3)
@@ -58,7 +58,7 @@ func TestClusterSlotsMovedBeforeAProcessStarts(t *testing.T) {
 func slotsMovedBefore(t *testing.T, opts ...redlock.Option) {
 	f := locktest.NewFakeCluster(3, 3)
 	a := locktest.OverFake(t, f.Votes(3), opts...)
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	work := func() {
 		for range 20 {
 			require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
@@ -83,7 +83,7 @@ func TestClusterRefusalsAreNoVotes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFakeCluster(3, 3)
 				a := locktest.OverFake(t, f.Votes(1))
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 				k := cluster.BucketFor("lock:x", 0, 1)
 				require.NoError(t, a.Do(t.Context(), "x", func(context.Context) error { return nil }))
 				asks := f.Asked(0)
@@ -110,7 +110,7 @@ func TestClusterQuarantinesStartTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(4, 3)
 		a := locktest.OverFake(t, f.Votes(3))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		lost := f.Those(0)
 		copied := f.Mems[0].Snapshot()
@@ -155,7 +155,7 @@ func TestClusterVotesArePartOfTheSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(5, 5)
 		three, five := locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(5))
-		require.NoError(t, three.Init(t.Context()))
+		require.NoError(t, three.InitForce(t.Context()))
 		lease, err := three.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -183,7 +183,7 @@ func TestClusterVotes_FormAQuorumWithOtherNodes(t *testing.T) {
 		nodes := append(x.Votes(1, 0), y.Votes(1, 1)...) // by another address, else they are one Cluster listed twice
 		nodes = append(nodes, redlock.NodeOver(master.Dialer()))
 		a := locktest.OverFake(t, nodes)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -220,7 +220,7 @@ func TestClusterHungMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		a := locktest.OverFake(t, f.Votes(3), redlock.WithNodeTimeout(50*time.Millisecond))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		lease, err := a.Acquire(t.Context(), "standing")
 		require.NoError(t, err)
 
@@ -286,7 +286,7 @@ func TestSlotLookup_IsATimeoutOnlyIfItWasLate(t *testing.T) {
 func TestClusterSlotsWithoutAnOwnerCostOneVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
-		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+		require.NoError(t, locktest.OverFake(t, f.Votes(3)).InitForce(t.Context()))
 		const nobody = -1
 		f.Give(f.Those(2), nobody, 0)
 		lease, err := locktest.OverFake(t, f.Votes(3)).TryAcquire(t.Context(), "x")
@@ -318,7 +318,7 @@ func TestLease_IsRenewedBeforeIdleBucketsReconnect(t *testing.T) {
 				slow := slowCluster{f, ttl / 16}
 				nodes := locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: slow, Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1)}})
 				l := locktest.OverFake(t, nodes, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(2*slow.each))
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				first, err := l.Acquire(t.Context(), locktest.NameInBucket(t, (k+1)%cluster.Buckets))
 				require.NoError(t, err)
 				lease, err := l.Acquire(t.Context(), locktest.NameInBucket(t, k))
@@ -371,7 +371,7 @@ func TestUnusableClusterConnection_IsReplaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := &firstDialCluster{FakeCluster: locktest.NewFakeCluster(1, 1), spoil: spoil}
-				require.NoError(t, locktest.OverFake(t, f.Votes(1)).Init(t.Context()))
+				require.NoError(t, locktest.OverFake(t, f.Votes(1)).InitForce(t.Context()))
 				l := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: f, Addrs: []string{locktest.FakeAddr(0)}}), locktest.NoLog)
 
 				_, err := l.TryAcquire(t.Context(), "x")

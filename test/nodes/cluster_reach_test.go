@@ -32,7 +32,7 @@ func TestTheLockReachesWhatAClusterClientReaches(t *testing.T) {
 	}
 
 	c := locktest.StartCluster(t, 3, 0, "--cluster-announce-hostname", "member.invalid")
-	require.NoError(t, locktest.OverCluster(t, c, 3).Init(t.Context()))
+	require.NoError(t, locktest.OverCluster(t, c, 3).InitForce(t.Context()))
 
 	port := strings.TrimPrefix(c.Masters[0].Addr(), "127.0.0.1")
 	refused := func(context.Context) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
@@ -85,7 +85,7 @@ func TestCluster_IsReachedBehindOneLoadBalancer(t *testing.T) {
 	t.Parallel()
 	const private, balancer = "127.0.0.1", "localhost"
 	c := locktest.StartCluster(t, 3, 0)
-	require.NoError(t, locktest.OverCluster(t, c, 3).Init(t.Context()))
+	require.NoError(t, locktest.OverCluster(t, c, 3).InitForce(t.Context()))
 
 	var ports []string
 	for _, addr := range c.Addrs() {

@@ -103,7 +103,7 @@ func TestAClusterOfAnyShapeLocksEveryName(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFakeCluster(4, 3)
 				running := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
-				require.NoError(t, running.Init(t.Context()))
+				require.NoError(t, running.InitForce(t.Context()))
 				require.Empty(t, redundancy(t, running))
 				name := everyPlacement()[0]
 				held, err := running.Acquire(t.Context(), name)
@@ -132,7 +132,7 @@ func TestCheck_CountsTheLocksWithLessRedundancy(t *testing.T) {
 		f := locktest.NewFakeCluster(5, 5)
 		f.Migrate(f.Those(4), 3)
 		l := locktest.OverFake(t, f.Votes(5))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.Regexp(t, `^100 % of the lock names have less redundancy than 5 votes .* of the Cluster -> `, redundancy(t, l), "two votes of five stop nothing")
 
 		f = locktest.NewFakeCluster(1, 1)
@@ -168,7 +168,7 @@ func TestVotesOnOneMasterAreForgottenTogether(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := locktest.NewFakeCluster(2, 1)
 				a, b := locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog), locktest.OverFake(t, f.Votes(3, 0, 1), locktest.NoLog)
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 
 				then := forget(f)
 				first, err := a.Acquire(t.Context(), "x", redlock.WithFencing(), redlock.WithoutRenewal())
@@ -189,7 +189,7 @@ func TestTicketsAndWaitersWithVotesOnOneMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(1, 1)
 		a, b := locktest.OverFake(t, f.Votes(3)), locktest.OverFake(t, f.Votes(3))
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		lease, err := a.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		ticket, err := lease.Ticket(t.Context(), time.Minute)
@@ -215,7 +215,7 @@ func TestTicketsAndWaitersWithVotesOnOneMaster(t *testing.T) {
 func TestReshardingGivesNoTwoHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
-		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+		require.NoError(t, locktest.OverFake(t, f.Votes(3)).InitForce(t.Context()))
 
 		// Two clients contend. Each lease must follow the end of the one before, with a higher fencing token.
 		ctx, stop := context.WithCancel(t.Context())
@@ -353,7 +353,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 		return locktest.ShortenLag(locktest.OverCluster(t, c, 3, redlock.WithMaxTTL(2*time.Second), redlock.WithTTL(2*time.Second), redlock.WithNodeTimeout(time.Second), locktest.NoLog))
 	}
 	running := connect()
-	require.NoError(t, running.Init(t.Context()))
+	require.NoError(t, running.InitForce(t.Context()))
 	works := func(warning string) string {
 		t.Helper()
 		require.NoError(t, c.Settled(t.Context()))

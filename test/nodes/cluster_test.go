@@ -29,8 +29,8 @@ import (
 func TestClusterLifeCycle(t *testing.T) {
 	c := locktest.StartCluster(t, 3, 0)
 	l := locktest.OverCluster(t, c, 3)
-	require.NoError(t, l.Init(t.Context()))
-	require.NoError(t, l.Init(t.Context()), "again, on buckets that are all sealed")
+	require.NoError(t, l.InitForce(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()), "again, on buckets that are all sealed")
 
 	for _, name := range []string{"x", "a{b}c", "{}", "{{q}}", "é", "two words", "zzz"} {
 		lease, err := l.Acquire(t.Context(), name, redlock.WithLabel("me"))
@@ -66,7 +66,7 @@ func TestClusterFullCoverageAndAMovingSlot(t *testing.T) {
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)
 	l := locktest.OverCluster(t, c, 3) // with its own lag: until the dead master is replaced nobody answers
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease, err := l.Acquire(t.Context(), "x") // 10 s
 	require.NoError(t, err)
 
@@ -295,7 +295,7 @@ func TestClusterUnderLoad(t *testing.T) {
 	c := locktest.StartCluster(t, 3, 1, "--cluster-require-full-coverage", "no")
 	opts := []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.WithTTL(3 * time.Second), redlock.WithNodeTimeout(time.Second)}
 	a, b := locktest.ShortenLag(locktest.OverCluster(t, c, 3, opts...)), locktest.ShortenLag(locktest.OverCluster(t, c, 3, opts...))
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	quarantine := locktest.NodesOf(a).SealSites[0].Quarantine()
 	require.Less(t, quarantine, 6*time.Second)
 
@@ -369,7 +369,7 @@ func TestThreeClusters_KeepLeasesThroughFailoversAndTheLossOfOne(t *testing.T) {
 	const ttl = 6 * time.Second // a failover by hand may hold up all writes for 5 s
 	opts := []redlock.Option{redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second)}
 	a, b := locktest.ShortenLag(overClusters(t, clusters, opts...)), locktest.ShortenLag(overClusters(t, clusters, opts...))
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	for _, r := range a.Check(t.Context()) {
 		require.NotContains(t, found(r, redlock.Problem), "same server", "%+v", r)
 	}
@@ -416,7 +416,7 @@ func TestSeveralKeysInACluster_OnEachVersion(t *testing.T) {
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)
 	l := locktest.OverCluster(t, c, 3, redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	names := []string{"a", "x{b}y", "{}", "{{q}}", "é"}
 
 	for _, name := range names {
@@ -499,7 +499,7 @@ func TestLease_SurvivesASlotMoveAndOutlivesOrReportsAFailover_OnEachVersion(t *t
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)
 	l := locktest.ShortenLag(locktest.OverCluster(t, c, 1, redlock.WithNodeTimeout(2*time.Second))) // TTL 10 s, the Cluster's node timeout is 1 s
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	const k = 5
 	name := locktest.NameInBucket(t, k)
 	lease, err := l.Acquire(t.Context(), name)

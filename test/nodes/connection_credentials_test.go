@@ -62,7 +62,7 @@ func TestNewConnectionsReadTheFiles(t *testing.T) {
 
 	for _, n := range []redlock.Node{endpoint, plain} {
 		l := locktest.OverRealGroup(t, []redlock.Node{n}, redlock.WithNodeTimeout(longEnough))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	}
 
@@ -92,7 +92,7 @@ func TestNewConnectionsToAGroupReadTheFiles(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(old.dir, name), []byte(name), 0o600))
 	}
 
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	deaf, err := locktest.NodesOf(l).Groups[0].CheckSubscribe()
 	require.NoError(t, err, "it subscribes at the sentinels")
 	require.False(t, deaf)

@@ -72,7 +72,7 @@ func eachKind(t *testing.T, f func(t *testing.T, d farDeployment)) {
 			synctest.Test(t, func(t *testing.T) {
 				d := begin()
 				first := d.locker(t)
-				require.NoError(t, first.Init(t.Context()))
+				require.NoError(t, first.InitForce(t.Context()))
 				require.NoError(t, first.Close())
 
 				f(t, d)
@@ -134,7 +134,7 @@ func TestShortLivedLocker_SealsAFarNode(t *testing.T) {
 			t.Cleanup(func() { _ = l.Close() })
 			return l
 		}
-		require.NoError(t, begin().Init(t.Context()))
+		require.NoError(t, begin().InitForce(t.Context()))
 
 		d.each((*memnode.Node).Forget)
 		d.moveAway()
@@ -185,7 +185,7 @@ func TestHealthInspectCheckAndInit_WaitForAFarConnection(t *testing.T) {
 		}
 
 		d.each((*memnode.Node).Forget)
-		require.NoError(t, d.locker(t).Init(t.Context()))
+		require.NoError(t, d.locker(t).InitForce(t.Context()))
 	})
 }
 
@@ -339,7 +339,7 @@ func TestRealScriptFlushWithBatchesInFlight(t *testing.T) {
 		nodes, admins = append(nodes, redlock.Master(&redis.Options{Addr: link.Addr()})), append(admins, redistest.Admin(t, s))
 	}
 	l := locktest.OverRealGroup(t, nodes)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	var callers sync.WaitGroup
 	for i := range 16 {
@@ -439,7 +439,7 @@ func TestCloseSendsAReleaseThatWaitsForAConfirmation(t *testing.T) {
 			l, err := redlock.New([]redlock.Node{redlock.NodeOver(mems[0].Dialer()), redlock.NodeOver(mems[1].Dialer()), far})
 			require.NoError(t, err)
 			locktest.StopListWatch(l)
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			lease, err := l.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 			require.NoError(t, err)
 

@@ -56,7 +56,7 @@ func forEachIdleKind(t *testing.T, test func(s idleService)) {
 			synctest.Test(t, func(t *testing.T) {
 				l, mems := open(t)
 				s := idleService{t, l, mems}
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				require.NoError(t, s.try())
 				time.Sleep(time.Minute)
 				test(s)
@@ -149,7 +149,7 @@ func TestIdleLocker_SealsAnEmptyServerInCacheMode(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, mems := open(t, redlock.WithCacheMode())
 				s := idleService{t, l, mems}
-				require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+				require.NoError(t, errors.Join(l.InitForce(t.Context()), s.try()))
 				time.Sleep(time.Minute)
 
 				s.each((*memnode.Node).Forget)
@@ -165,12 +165,12 @@ func TestIdleLocker_UsesAServerThatWasPreparedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["plain"](t)
 		s := idleService{t, l, mems}
-		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+		require.NoError(t, errors.Join(l.InitForce(t.Context()), s.try()))
 		time.Sleep(time.Minute)
 
 		mems[0].Forget()
 		time.Sleep(time.Minute)
-		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).InitForce(t.Context()))
 		require.NoError(t, s.try())
 	})
 }
@@ -195,7 +195,7 @@ func TestIdleLocker_SealsOneOfThree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["three"](t)
 		s := idleService{t, l, mems}
-		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+		require.NoError(t, errors.Join(l.InitForce(t.Context()), s.try()))
 		time.Sleep(time.Minute)
 
 		mems[1].Reset()
@@ -214,7 +214,7 @@ func TestIdleLocker_GivesUpOnOneNodeWhileItSealsAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["three"](t)
 		s := idleService{t, l, mems}
-		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+		require.NoError(t, errors.Join(l.InitForce(t.Context()), s.try()))
 		time.Sleep(time.Minute)
 
 		mems[0].Kill()
@@ -236,7 +236,7 @@ func TestIdleLocker_DialsSeldomAndGivesUp(t *testing.T) {
 		var downs int
 		l := locktest.OverAddress(t, address, locktest.NoLog, redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) { downs++ }}))
 		s := idleService{t, l, nil}
-		require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+		require.NoError(t, errors.Join(l.InitForce(t.Context()), s.try()))
 		time.Sleep(time.Minute)
 
 		before := address.Dials()
@@ -258,7 +258,7 @@ func TestIdleLocker_DialsSeldomAndGivesUp(t *testing.T) {
 func TestIdleLocker_ThatHasNeverLockedDoesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["plain"](t)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		mems[0].Kill()
 		mems[0].Start()
 		require.Zero(t, idleService{t, l, mems}.costOf(time.Hour))

@@ -48,7 +48,7 @@ func startEachKind(t *testing.T) map[string]nodesWith {
 		},
 	}
 	for _, nodes := range kinds {
-		require.NoError(t, withDefaults(t, nodes(redis.Options{})).Init(t.Context()))
+		require.NoError(t, withDefaults(t, nodes(redis.Options{})).InitForce(t.Context()))
 	}
 	return kinds
 }

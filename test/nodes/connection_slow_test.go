@@ -134,7 +134,7 @@ func TestASlowRenewalKeepsItsConnectionAndIsDatedByItsRequest(t *testing.T) {
 		renewed := make(chan redlock.RenewEvent, 100)
 		l := locktest.OverGroup(t, g, locktest.NoLog, redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL),
 			redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) { renewed <- e }}))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease := holding(t, l)
 		validity := time.Until(lease.Until())
 

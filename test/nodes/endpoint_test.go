@@ -231,7 +231,7 @@ func TestEndpoint_PartitionMakesNoSecondHolder(t *testing.T) {
 	there.lead(primary)
 	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}
 	a, b := locktest.OverRealGroup(t, []redlock.Node{here.node()}, opts...), locktest.OverRealGroup(t, []redlock.Node{there.node()}, opts...)
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	l := newTraffic(t)
 	l.drive("old side ", a, 2, 1)
 	l.drive("new side ", b, 2, 1)
@@ -256,7 +256,7 @@ func TestMinReplicas_AlsoRefusesScriptedWrites(t *testing.T) {
 	t.Parallel()
 	master, replica, _ := pairOf(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "1")
 	l := locktest.OverServers(t, []*redisproc.Server{master})
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	held, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"))
 	require.NoError(t, err)
 	replica.Stop()
@@ -280,7 +280,7 @@ func TestEndpointFailsOverByHand(t *testing.T) {
 	way.lead(primary)
 
 	l := locktest.OverRealGroup(t, []redlock.Node{way.node()})
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	held, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
 	pause(2 * node.ConfirmEvery) // the spare connection is there by then

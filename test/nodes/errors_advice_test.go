@@ -123,15 +123,15 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 		warns  bool
 	}{
 		"new":         {func(*testing.T, *redlock.Locker, *redlocktest.Node) {}, false},
-		"initialized": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { require.NoError(t, l.Init(t.Context())) }, false},
+		"initialized": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { require.NoError(t, l.InitForce(t.Context())) }, false},
 		"begun":       {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { _ = quarantineError(t, l) }, true},
 		"due": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			n.Demote()
 			n.Promote()
 		}, true},
 		"seal evicted": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			n.SetMaxMemory(1<<20, "allkeys-lru")
 			n.EvictAll()
 		}, true},
@@ -145,7 +145,7 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 
 				var log strings.Builder
 				l := nodes.NewLocker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 
 				synctest.Wait()
 				require.Equal(t, c.warns, strings.Contains(log.String(), "Init does not end a quarantine"), log.String())
@@ -188,7 +188,7 @@ func TestAnErrorOfAWholeClusterIsGivenOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)
 		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		f.Mems[0].Flush()
 		f.Mems[1].Flush()
 

@@ -90,7 +90,7 @@ func TestConfigErrorsHaveTheirKinds_OnRedis(t *testing.T) {
 	f.tell(t, "acl setuser noinfo on >secret allkeys allchannels +@all -info")
 
 	for scheme, addr := range f.addrs {
-		require.NoError(t, overURL(t, scheme+"://"+addr).Init(t.Context()))
+		require.NoError(t, overURL(t, scheme+"://"+addr).InitForce(t.Context()))
 
 		for name, c := range map[string]struct {
 			user string
@@ -221,7 +221,7 @@ func TestALatePasswordNeedsNoRestart_OnRedis(t *testing.T) {
 	lockers := make(map[string]*redlock.Locker)
 	for scheme, addr := range f.addrs {
 		l := overURL(t, fmt.Sprintf("%s://app@%s?password_file=%s", scheme, addr, file))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, try(l))
 		lockers[scheme] = l
 	}
@@ -277,7 +277,7 @@ func TestALateCertificateNeedsNoRestart_OnRedis(t *testing.T) {
 			}
 			url := c.url + fmt.Sprintf("ca_file=%[1]s/ca&cert_file=%[1]s/client&key_file=%[1]s/client-key", dir)
 			deliver(current, slices.Concat(ca, own))
-			require.NoError(t, overURL(t, url).Init(t.Context()))
+			require.NoError(t, overURL(t, url).InitForce(t.Context()))
 
 			deliver(old, c.late)
 			l := overURL(t, url)

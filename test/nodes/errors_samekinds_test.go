@@ -206,7 +206,7 @@ func TestCallsWithoutALock_HaveTheKindsOfAnAcquire_OnRedis(t *testing.T) {
 		})
 	}
 	for scheme, addr := range f.addrs {
-		require.NoError(t, overURL(t, scheme+"://"+addr).Init(t.Context()))
+		require.NoError(t, overURL(t, scheme+"://"+addr).InitForce(t.Context()))
 
 		play(scheme+"/wrong password", scheme+"://app:wrong@"+addr, redlock.ErrDenied)
 		play(scheme+"/other keys", scheme+"://nokeys:secret@"+addr, redlock.ErrDenied)

@@ -19,7 +19,7 @@ func TestShortLease_IsRenewedOnceTheOldMasterStepsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newDuos(1)[0]
 		l := duos{p}.client(t, redlock.WithMaxTTL(6*time.Second), redlock.WithTTL(6*time.Second))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(2500 * time.Millisecond) // it is renewed every 2 s
@@ -49,7 +49,7 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		l, err := redlock.New(nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second))
 		require.NoError(t, err)
 		defer func() { _ = l.Close() }()
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 
 		// A server that has lost its data gets the longer quarantine.
 		mems[0].Forget()
@@ -85,7 +85,7 @@ func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
 			mems := locktest.MemNodes(2)
 			group := locktest.NewFakeGroup(mems).Names(0, 1)
 			l := locktest.OverGroup(t, group, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl))
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			held, err := l.Acquire(t.Context(), "x")
 			require.NoError(t, err)
 

@@ -217,7 +217,7 @@ func newFleetStage(t *testing.T, kind budgetKind, command time.Duration) (s *fle
 		s.threads[h] = h.UseThread(command)
 	}
 	operator := s.locker(s.network.NewClient())
-	require.NoError(t, operator.Init(ctx))
+	require.NoError(t, operator.InitForce(ctx))
 	require.NoError(t, operator.Close())
 
 	return s, func() {

@@ -81,7 +81,7 @@ func TestLongRelease_IsNotRepeatedToTheSameServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["plain"](t)
 		s := idleService{t, l, mems}
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		for range 100 {
 			require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
 		}
@@ -95,7 +95,7 @@ func TestLongRelease_OnlyTheLatestAreRemembered(t *testing.T) {
 	testmain.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["plain"](t)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		leases := make([]*redlock.Lease, node.MaxReleased+1)
 		for i := range leases {
 			leases[i] = holdForLong(t, l, fmt.Sprint("x", i))
@@ -179,7 +179,7 @@ func TestShutdown_CountsNoDeadServerAsFree(t *testing.T) {
 func TestShutdown_WaitsForNoOtherDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mems := idleKinds["plain"](t)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		short, err := l.Acquire(t.Context(), "short")
 		require.NoError(t, err)
 		require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
@@ -234,7 +234,7 @@ func TestShutdown_AsksTheSentinelsAfterALongRelease(t *testing.T) {
 				var log strings.Builder
 				g := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
 				l := locktest.OverGroup(t, g, redlock.WithMaxTTL(10*time.Second), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
 				time.Sleep(2*time.Second + c.rest)
 
@@ -262,7 +262,7 @@ func TestShutdown_WaitsOnlyForAQuorumOfGroups(t *testing.T) {
 		}
 		l, err := redlock.New(nodes, silently)
 		require.NoError(t, err)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
 		time.Sleep(2 * time.Second)
 
@@ -278,7 +278,7 @@ func TestABusyLongLockIsNeverBlockedByFailovers(t *testing.T) {
 	open := func() *redlock.Locker {
 		return locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, silently, redlock.WithMaxTTL(briefMaxTTL), redlock.WithTTL(longTTL))
 	}
-	require.NoError(t, open().Init(t.Context()))
+	require.NoError(t, open().InitForce(t.Context()))
 
 	running, stop := context.WithCancel(t.Context())
 	grants := make(chan struct{})

@@ -60,7 +60,7 @@ func TestALongLeaseHasOneHolderThroughARollingRestart(t *testing.T) {
 	servers := redistest.Start(t, 3, redisproc.Options{})
 	opts := []redlock.Option{redlock.WithMaxTTL(maxTTL), redlock.WithNodeTimeout(timeout), locktest.NoLog}
 	holder, rival := locktest.OverServers(t, servers, opts...), locktest.OverServers(t, servers, opts...)
-	require.NoError(t, holder.Init(t.Context()))
+	require.NoError(t, holder.InitForce(t.Context()))
 
 	// The holder has a lease of each kind, and the rival waits for both locks.
 	var leases []*redlock.Lease
@@ -108,7 +108,7 @@ func TestAChangeEndsALongLease(t *testing.T) {
 			servers := redistest.Start(t, 4, redisproc.Options{})
 			hold := func(name string) (*redlock.Locker, *redlock.Lease) {
 				l := locktest.OverServers(t, servers[:3], redlock.WithMaxTTL(briefMaxTTL), locktest.NoLog)
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				lease, err := l.Acquire(t.Context(), name, redlock.WithTTL(longTTL))
 				require.NoError(t, err)
 				awaitLongKey(t, lease, servers[:3]...)

@@ -434,7 +434,7 @@ func TestCheck_ReportsASealInAnotherDatabase(t *testing.T) {
 		l, err := redlock.New(nodes)
 		require.NoError(t, err)
 		defer l.Close()
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 
 		findings := ""
 		for _, r := range l.Check(context.Background()) {
@@ -468,7 +468,7 @@ func TestNodeLists_InitTakesANodeWithOnlyAListForNew(t *testing.T) {
 		}
 
 		l := locktest.OverMem(t, mems)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		_, err := l.TryAcquire(t.Context(), "y")
 		require.NoError(t, err)
 	})

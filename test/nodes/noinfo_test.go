@@ -47,7 +47,7 @@ func TestOnlyStrictModeNeedsINFO(t *testing.T) {
 			require.ErrorContains(t, err, "NOPERM")
 
 			works(as("app:secret@", redlock.WithUnsafeTestMode()))
-			require.NoError(t, as("", redlock.WithBestEffort()).Init(t.Context()), "by an operator, who sees the replication ID")
+			require.NoError(t, as("", redlock.WithBestEffort()).InitForce(t.Context()), "by an operator, who sees the replication ID")
 			works(as("app:secret@", redlock.WithBestEffort()))
 		})
 	}

@@ -142,7 +142,7 @@ func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
 				d := farDeployment{mems: g.Mems}
 				opts := []redlock.Option{redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), locktest.NoLog}
 				holder, waiter := locktest.OverGroup(t, g, opts...), locktest.OverGroup(t, g, opts...)
-				require.NoError(t, holder.Init(t.Context()))
+				require.NoError(t, holder.InitForce(t.Context()))
 				defer runtime.KeepAlive(holding(t, holder, redlock.WithoutRenewal()))
 				locktest.ShowCrowd(waiter, crowdOfClients)
 				go waiter.Acquire(t.Context(), "job")

@@ -137,7 +137,7 @@ func eachBlackout(t *testing.T, f func(t *testing.T, d farDeployment, b blackout
 						return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "g", Addrs: addrs, Wire: g})}
 					}}
 					first := d.locker(t)
-					require.NoError(t, first.Init(t.Context()))
+					require.NoError(t, first.InitForce(t.Context()))
 					require.NoError(t, first.Close())
 					f(t, d, b)
 				})
@@ -157,7 +157,7 @@ func inPhases(t *testing.T, d farDeployment, ttl time.Duration, f func(phase int
 	if ttl != locktest.DefaultTTL { // the seal has the max TTL
 		d.each((*memnode.Node).Forget)
 		operator := open()
-		require.NoError(t, operator.Init(t.Context()))
+		require.NoError(t, operator.InitForce(t.Context()))
 		require.NoError(t, operator.Close())
 	}
 

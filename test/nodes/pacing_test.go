@@ -268,7 +268,7 @@ func TestPacing_ANewMasterEndsThePauseOfADial(t *testing.T) {
 			kind.build(s)
 			client := s.network.NewClient()
 			l := s.locker(client)
-			require.NoError(t, l.Init(t.Context()))
+			require.NoError(t, l.InitForce(t.Context()))
 			require.True(t, tryLock(t.Context(), l, "job"))
 
 			s.master.Silence()

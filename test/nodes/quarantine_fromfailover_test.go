@@ -40,7 +40,7 @@ func newAgedGroup(t *testing.T) agedGroup {
 	g := agedGroup{t, locktest.NewFakeGroup(mems).Names(0, 1), mems[0], mems[1]}
 	g.heir.Follow(g.old, locktest.FakeAddr(1))
 	operator := g.client()
-	require.NoError(t, errors.Join(operator.Init(t.Context()), operator.Close()))
+	require.NoError(t, errors.Join(operator.InitForce(t.Context()), operator.Close()))
 	time.Sleep(time.Hour)
 	return g
 }

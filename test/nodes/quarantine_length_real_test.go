@@ -41,7 +41,7 @@ func newRealShard(t *testing.T, nodes []redlock.Node, master, replica *redisproc
 	require.NoError(t, s.master.ConfigSet(t.Context(), "maxmemory", "1gb").Err())
 	require.NoError(t, s.master.ConfigSet(t.Context(), "lazyfree-lazy-eviction", "no").Err())
 	s.l = locktest.OverRealGroup(t, nodes, locktest.NoLog)
-	require.NoError(t, s.l.Init(t.Context()))
+	require.NoError(t, s.l.InitForce(t.Context()))
 	var err error
 	s.held, err = s.l.Acquire(t.Context(), locktest.NameInBucket(t, 1))
 	require.NoError(t, err)

@@ -64,7 +64,7 @@ func eachShard(t *testing.T, scenario func(t *testing.T, s shard, l *redlock.Loc
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := build(t)
-				require.NoError(t, s.client().Init(t.Context()))
+				require.NoError(t, s.client().InitForce(t.Context()))
 				scenario(t, s, s.client())
 			})
 		})
@@ -145,7 +145,7 @@ func TestBackup_CausesNoQuarantineAfterASealWithoutAnOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		mems[0].Delete(backend.OriginPrefix + locktest.DefaultPrefix)
 		requireFree(t, locktest.OverMem(t, mems))
 		synctest.Wait()
@@ -282,7 +282,7 @@ func TestAPlainClientLearnsOfAHandover(t *testing.T) {
 		a := listingAddress{new(locktest.MovingAddress), mems[0]}
 		a.Lead(mems[0])
 		l := locktest.OverEndpoint(t, a, locktest.NoLog)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 
 		mems[0].Demote()
 		mems[1].TakeOver(mems[0].Snapshot())

@@ -61,7 +61,7 @@ func TestLowMaxTTL_BoundsTheStallThatALeaseSurvives(t *testing.T) {
 					mems := locktest.MemNodes(1)
 					l := newQuiet(t, locktest.NodesAt(mems, 0), redlock.WithMaxTTL(lowMaxTTL))
 					defer l.Close()
-					require.NoError(t, l.Init(t.Context()))
+					require.NoError(t, l.InitForce(t.Context()))
 					leases, err := holdingEvenly(t.Context(), l, lowMaxTTL, redlock.WithTTL(ttl))
 					require.NoError(t, err)
 
@@ -125,7 +125,7 @@ func TestStallsOnRealServers(t *testing.T) {
 		for kind, address := range addresses {
 			lockers[kind] = newQuiet(t, parsed(t, address), redlock.WithMaxTTL(maxTTL), redlock.WithKeyPrefix(maxTTL.String()+":"))
 			t.Cleanup(func() { _ = lockers[kind].Close() })
-			require.NoError(t, lockers[kind].Init(t.Context()))
+			require.NoError(t, lockers[kind].InitForce(t.Context()))
 		}
 		for stalled, stall := range stalls {
 			t.Logf("max TTL %v, a stall of %s: %v", maxTTL, stalled, longestStalls(t, lockers, maxTTL, stall))

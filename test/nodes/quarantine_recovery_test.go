@@ -47,7 +47,7 @@ func mixedList(t *testing.T, kinds string) (nodes []redlock.Node, mems []*memnod
 		nodes, mems = append(nodes, n), append(mems, mem)
 	}
 	l := loneLocker(t, nodes)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Close())
 	return nodes, mems
 }
@@ -204,7 +204,7 @@ func TestANodeIsSealedOnceAForeignSealIsGone(t *testing.T) {
 		nodes, mems := mixedList(t, "plain,plain,plain,plain,plain")
 		mems[0].Forget()
 		mems[1].Forget()
-		require.NoError(t, locktest.OverMem(t, mems[1:2]).Init(t.Context()))
+		require.NoError(t, locktest.OverMem(t, mems[1:2]).InitForce(t.Context()))
 		l := loneLocker(t, nodes)
 		tryAndRest(t, l)
 		require.False(t, isSealed(mems[0]))

@@ -72,7 +72,7 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 	l, err := redlock.New([]redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(2*time.Second))
 	require.NoError(t, err)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	released := "http://" + startClient(t, program, "", []*redis.Client{client}).answer()
 	start := func(answers httplock.Answers, namespace string) string {
 		ann, options := func(*http.Request) string { return "ann" }, httplock.Options{MaxAnswerBytes: 2000, Namespace: namespace}

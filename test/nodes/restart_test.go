@@ -23,7 +23,7 @@ func TestPowerCut_DeadNodeBlocksLocksOnlyIfTheOthersLostTheirData(t *testing.T) 
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(3)
 				quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-				require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).Init(t.Context()))
+				require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2}), 0).InitForce(t.Context()))
 
 				for _, n := range mems {
 					n.Kill()
@@ -60,7 +60,7 @@ func TestSeal_FromAFastClockCostsOneQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(3)
 		fast := locktest.OverMem(t, mems, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithClock(locktest.OffClock{By: time.Hour}))
-		require.NoError(t, fast.Init(t.Context()))
+		require.NoError(t, fast.InitForce(t.Context()))
 		for _, n := range mems {
 			n.Forget()
 		}
@@ -95,7 +95,7 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mems := locktest.MemNodes(5)
 				old := locktest.OverList(t, locktest.ListOf(mems, []int{0, 1, 2, 3, 4}), 0)
-				require.NoError(t, old.Init(t.Context()))
+				require.NoError(t, old.InitForce(t.Context()))
 				before := mems[0].Snapshot()
 				l := change(t, mems)
 				time.Sleep(time.Minute)

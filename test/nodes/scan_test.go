@@ -316,7 +316,7 @@ func TestScan_RunsAtMostOncePerCommand(t *testing.T) {
 			return next(calls, replies)
 		})
 
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.EqualValues(t, 1, walks.Swap(0))
 
 		require.True(t, l.Check(t.Context())[0].OK)
@@ -361,7 +361,7 @@ func TestInit_RefusesANodeWithLockKeysOrAFailedScan(t *testing.T) {
 		mems[0].Refuse(backend.Keys, os.ErrDeadlineExceeded)
 		require.ErrorIs(t, l.Init(t.Context()), redlock.ErrNoQuorum, "as for any node that does not answer")
 		mems[0].Refuse(backend.Keys, nil)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 	})
 }
 

@@ -104,7 +104,7 @@ func TestSealDoesNotStandInForInit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.MemNodes(3), locktest.NoLog)
 		require.Equal(t, []bool{true, true, true}, sealedNow(t, l, 0))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		_, err := l.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 	})
@@ -114,7 +114,7 @@ func TestSealDoesNotStandInForInit(t *testing.T) {
 func TestSealReachesEveryBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(5, 5)
-		require.NoError(t, locktest.OverFake(t, f.Votes(3)).Init(t.Context()))
+		require.NoError(t, locktest.OverFake(t, f.Votes(3)).InitForce(t.Context()))
 		f.Mems[0].Forget()
 		f.Mems[4].Forget()
 		require.Equal(t, []bool{true, false, true}, sealedNow(t, locktest.OverFake(t, f.Votes(3)), 0))

@@ -95,7 +95,7 @@ func TestFailoverClientFollowsAFailover(t *testing.T) {
 	l, err := redlock.New(redlock.Universal(c), silently)
 	require.NoError(t, err)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	require.True(t, l.Check(t.Context())[0].OK)
 	_, err = locktest.OverRealGroup(t, []redlock.Node{redlock.Master(c.Options())}, silently).TryAcquire(t.Context(), "plain")
@@ -138,7 +138,7 @@ func TestFailoverClientInRedsyncWithOnePassword(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	g := locktest.StartGroup(t, "--min-replicas-to-write", "1")
-	require.NoError(t, locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, redlock.WithKeyPrefix("")).Init(t.Context()))
+	require.NoError(t, locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, redlock.WithKeyPrefix("")).InitForce(t.Context()))
 	setPassword(t, "secret", append(g.Servers(), g.Sentinels...)...) // the group's own connections stay logged in
 	advised := redsync.New(redsync.Address("redis+sentinel://:secret@" + strings.Join(g.Addrs(), ",") + "/main?db=0&sentinel_password=secret"))
 	defer advised.Close()

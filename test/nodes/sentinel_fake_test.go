@@ -81,7 +81,7 @@ func TestSentinelsThatRestartCostNothing(t *testing.T) {
 				mems := locktest.MemNodes(1)
 				f := locktest.NewFakeGroup(mems).Names(0, 7)
 				l := locktest.OverGroup(t, f)
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				lease, err := l.Acquire(t.Context(), "x")
 				require.NoError(t, err)
 				time.Sleep(time.Minute)
@@ -108,7 +108,7 @@ func TestANewGroupVotesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeGroup([]*memnode.Node{locktest.MemNodes(1)[0]}).Names(0, 0).Now()
 		time.Sleep(time.Second)
-		require.NoError(t, locktest.OverGroup(t, f).Init(t.Context()))
+		require.NoError(t, locktest.OverGroup(t, f).InitForce(t.Context()))
 		lease, err := locktest.OverGroup(t, f).TryAcquire(t.Context(), "x")
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))
@@ -209,7 +209,7 @@ func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		all := newDuos(3)
-		require.NoError(t, all.client(t).Init(t.Context()))
+		require.NoError(t, all.client(t).InitForce(t.Context()))
 		quarantine := locktest.NodesOf(all.client(t)).Voters[0].Quarantine()
 		ctx, cancel := context.WithCancel(t.Context())
 		s := all.takeTurns(ctx, t)
@@ -245,7 +245,7 @@ func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				all := newDuos(n)
 				a, b := all.client(t), all.client(t)
-				require.NoError(t, a.Init(t.Context()))
+				require.NoError(t, a.InitForce(t.Context()))
 				stale := all[0].copied()
 				lease, err := a.Acquire(t.Context(), "x")
 				require.NoError(t, err)
@@ -292,7 +292,7 @@ func TestSentinel_ClientsOfGroupAndMasterExcludeEachOther(t *testing.T) {
 		before := locktest.ListOf(mems, []int{0, 1, 2})
 		after := append(locktest.ListOf(mems, []int{0, 1}), groupOf(locktest.NewFakeGroup(mems).Names(2, 1), "g"))
 		was, now := locktest.OverList(t, before, 0), locktest.OverList(t, after, 0)
-		require.NoError(t, was.Init(t.Context()))
+		require.NoError(t, was.InitForce(t.Context()))
 		for range 2 {
 			lease, err := was.Acquire(t.Context(), "x")
 			require.NoError(t, err)
@@ -327,7 +327,7 @@ func TestASwitchWithoutALostConnection_OnEachVersion(t *testing.T) {
 					}
 				}}))
 
-				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.InitForce(t.Context()))
 				lease, err := l.Acquire(t.Context(), "x")
 				require.NoError(t, err)
 
@@ -365,9 +365,9 @@ func TestSentinelFailover_OnEachVersion(t *testing.T) {
 		}
 	}}))
 
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	alone := locktest.OverRealGroup(t, nodes[:1], redlock.WithTTL(3*time.Second), redlock.WithKeyPrefix("alone:"))
-	require.NoError(t, alone.Init(t.Context()))
+	require.NoError(t, alone.InitForce(t.Context()))
 	sole, err := alone.Acquire(t.Context(), "x", redlock.WithTTL(10*time.Second)) // which is longer than the sentinels take to tell the old master
 	require.NoError(t, err)
 	lease, err := l.Acquire(t.Context(), "x")
@@ -483,7 +483,7 @@ func TestSentinel_AnnouncedSwitchIsFollowedAtOnce(t *testing.T) {
 		g := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: f}
 		l := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)})
 		began := time.Now()
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 		require.Zero(t, time.Since(began), "virtual time goes on only where somebody waits")
 
@@ -508,7 +508,7 @@ func TestSentinel_RarelyRenewedLeaseSurvivesARestartOfAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1)
 		l := locktest.OverGroup(t, f, redlock.WithMaxTTL(time.Minute), redlock.WithTTL(time.Minute))
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 		time.Sleep(30 * time.Second)
@@ -535,7 +535,7 @@ func TestAnIdleLockerFollowsSentinelsThatRestart(t *testing.T) {
 		f := restartingGroup{locktest.NewFakeGroup(locktest.MemNodes(1)).Names(0, 1), make(chan *newsEar, 10)}
 		g := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: f}
 		l := locktest.OverRealGroup(t, []redlock.Node{redlock.NodeOver(g)})
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		time.Sleep(time.Hour)
 
 		(<-f.ears).Close() // the first one goes
@@ -596,7 +596,7 @@ func TestAStraySentinelIsRefusedAndNotKept(t *testing.T) {
 	require.NoError(t, redistest.Admin(t, only).Do(t.Context(), "sentinel", "set", "main", "quorum", 1).Err())
 	require.NoError(t, direct.Close())
 	direct = locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{only.Addr()}})})
-	require.NoError(t, direct.Init(t.Context()))
+	require.NoError(t, direct.InitForce(t.Context()))
 
 	var dials atomic.Int32
 	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{

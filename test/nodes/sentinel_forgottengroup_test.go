@@ -38,7 +38,7 @@ func TestASentinelThatHasForgottenTheGroup(t *testing.T) {
 		return err
 	}
 	veteran := clientOf(t, blank.Addr())
-	require.NoError(t, veteran.Init(t.Context()))
+	require.NoError(t, veteran.InitForce(t.Context()))
 	tellServer(t, blank, "sentinel remove main")
 
 	t.Run("it monitors nothing, so a call waits", func(t *testing.T) {

@@ -41,7 +41,7 @@ func groupAndMasters(t *testing.T) (*redisproc.Group, []redlock.Node) {
 func TestSentinelLifeCycle(t *testing.T) {
 	g := locktest.StartGroup(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()[:1], DB: 2})})
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease, err := l.Acquire(t.Context(), "x", redlock.WithLabel("me"))
 	require.NoError(t, err)
 	_, err = l.TryAcquire(t.Context(), "x")
@@ -61,7 +61,7 @@ func TestSentinelFailoverKeepsALease(t *testing.T) {
 	g, nodes := groupAndMasters(t)
 	opts := []redlock.Option{redlock.WithMaxTTL(2 * time.Second), redlock.WithTTL(2 * time.Second)}
 	l := locktest.ShortenLag(locktest.OverRealGroup(t, nodes, opts...))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
 
@@ -279,7 +279,7 @@ func TestSentinelIsolatedMaster(t *testing.T) {
 	inside := redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), Dialer: way.dial})
 	a := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{inside}, opts...))
 	b := locktest.ShortenLag(locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)}, opts...))
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	for _, r := range b.Check(t.Context()) {
 		require.True(t, r.OK, "%+v", r)
 	}
@@ -325,7 +325,7 @@ func TestSentinelWithoutMinReplicasLogsWhenThatIsSafe(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	host := locktest.NewListHost(t, []redlock.Node{locktest.GroupNode(locktest.StartGroup(t))}, redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, host.Init(t.Context()))
+	require.NoError(t, host.InitForce(t.Context()))
 	const warning = "lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1"
 	require.Eventually(t, func() bool { return strings.Contains(host.Said(), warning) }, redisproc.Patience, 10*time.Millisecond)
 }
@@ -337,7 +337,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)})
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	about := func() (found []redlock.Finding) {
 		for _, f := range l.Check(t.Context())[0].Findings {
 			if f.Severity != redlock.Info && strings.Contains(f.What, "replica") {
@@ -372,7 +372,7 @@ func TestSentinel_FrozenMasterThatReturnsMakesNoSecondHolder(t *testing.T) {
 	g := locktest.StartGroup(t)
 	nodes := []redlock.Node{locktest.GroupNode(g)}
 	a, b := locktest.OverRealGroup(t, nodes), locktest.OverRealGroup(t, nodes)
-	require.NoError(t, a.Init(t.Context()))
+	require.NoError(t, a.InitForce(t.Context()))
 	for _, l := range []*redlock.Locker{a, b} {
 		require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	}
@@ -454,7 +454,7 @@ func TestSentinelsWithOtherPasswordsAndNoTLS_OnEachVersion(t *testing.T) {
 	trusting, err := redlock.ParseNodes(address(old, "of-the-master", "of-the-sentinels") + "&skip_verify=true")
 	require.NoError(t, err)
 	sealer := locktest.OverRealGroup(t, []redlock.Node{parsed[0], built, trusting[0]}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, sealer.Init(t.Context()))
+	require.NoError(t, sealer.InitForce(t.Context()))
 	l := locktest.OverRealGroup(t, []redlock.Node{parsed[0], built, parsed[1]}, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
 	for _, v := range locktest.NodesOf(l).Voters {
 		locktest.SetLag(v, time.Millisecond) // lest the quarantine be long
@@ -520,7 +520,7 @@ func TestFailoverOfAGroupThatSpeaksTLS_OnEachVersion(t *testing.T) {
 	require.NoError(t, err)
 	l := locktest.OverRealGroup(t, nodes, redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second), redlock.WithNodeTimeout(2*time.Second))
 	locktest.SetLag(locktest.NodesOf(l).Voters[0], time.Millisecond) // lest the quarantine be long
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	require.NoError(t, l.Do(t.Context(), "x", func(context.Context) error { return nil }))
 	watch := locktest.NodesOf(l).Groups[0]
 	require.Eventually(t, func() bool { // the sentinels know each other, and the replica

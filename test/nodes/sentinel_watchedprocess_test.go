@@ -237,7 +237,7 @@ func TestAMastersNameMovesToANewPod(t *testing.T) {
 	pods.Isolate(t, func() {
 		g := pods.Start(t)
 		holder, rival := clientOfPods(t, g), clientOfPods(t, g)
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		held, err := holder.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -269,7 +269,7 @@ func TestAnOldPodsSentinelMakesNoSecondMajority(t *testing.T) {
 	pods.Isolate(t, func() {
 		g := pods.Start(t)
 		holder := clientOfPods(t, g)
-		require.NoError(t, holder.Init(t.Context()))
+		require.NoError(t, holder.InitForce(t.Context()))
 		held, err := holder.Acquire(t.Context(), "x")
 		require.NoError(t, err)
 
@@ -296,7 +296,7 @@ func TestALeaseOutlastsAnOutageOfNewConnections(t *testing.T) {
 	}
 	group := redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), Dialer: dial})
 	l := locktest.OverRealGroup(t, []redlock.Node{group}, silently, redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	held, err := l.Acquire(t.Context(), "x")
 	require.NoError(t, err)
 
@@ -320,7 +320,7 @@ func TestSentinelsThatCannotLogInStillNameAMaster(t *testing.T) {
 	nodes, err := redlock.ParseNodes(fmt.Sprintf("redis+sentinel://:secret@%s,%s,%s/locked", addrs[0], addrs[1], addrs[2]))
 	require.NoError(t, err)
 	l := locktest.OverRealGroup(t, nodes, silently)
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 	lease, err := l.TryAcquire(t.Context(), "x")
 	require.NoError(t, err)
 	require.NoError(t, lease.Release(t.Context()))

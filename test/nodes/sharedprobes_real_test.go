@@ -79,7 +79,7 @@ func startSharers(t *testing.T, master *redisproc.Server, login *redis.Options, 
 func startSharersOf(t *testing.T, nodeOf func(*redis.Options) redlock.Node, master *redisproc.Server, login *redis.Options, opts ...redlock.Option) *sharers {
 	t.Helper()
 	first := locktest.OverRealGroup(t, []redlock.Node{nodeOf(login)}, sharerOptions(opts...)...)
-	require.NoError(t, first.Init(t.Context()))
+	require.NoError(t, first.InitForce(t.Context()))
 	s := &sharers{t: t, admin: redistest.Admin(t, master), key: "redlock:p:lock:address@" + locktest.NodesOf(first).Names[0]}
 
 	logger := redlock.WithLogger(slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})))
@@ -332,7 +332,7 @@ func playRefusedWrites(t *testing.T, server *redisproc.Server, setting, word str
 	// A Locker of a server with few connections shows the error that is due without the record.
 	quiet := redistest.Start(t, 1, redisproc.Options{})[0]
 	alone := locktest.OverRealGroup(t, []redlock.Node{redlock.Endpoint(&redis.Options{Addr: quiet.Addr()})}, sharerOptions()...)
-	require.NoError(t, alone.Init(t.Context()))
+	require.NoError(t, alone.InitForce(t.Context()))
 	locktest.TimeToAcquire(t, alone, "x")
 	require.NoError(t, redistest.Admin(t, quiet).ConfigSet(t.Context(), setting, "1").Err())
 	require.NoError(t, s.admin.ConfigSet(t.Context(), setting, "1").Err())
@@ -368,7 +368,7 @@ func playScannedRecord(t *testing.T, server *redisproc.Server) {
 
 		opts := sharerOptions(redlock.WithKeyPrefix(prefix))
 		l := locktest.OverServers(t, []*redisproc.Server{server}, opts...)
-		require.NoError(t, l.Init(ctx), "the record is no sign of earlier use")
+		require.NoError(t, l.InitForce(ctx), "the record is no sign of earlier use")
 		held, err := l.Held(ctx, pattern)
 		require.NoError(t, err)
 		require.Empty(t, held)
@@ -389,7 +389,7 @@ func playScannedRecord(t *testing.T, server *redisproc.Server) {
 // playRecordWithoutPassword checks the keys of both forms of an address.
 func playRecordWithoutPassword(t *testing.T, server *redisproc.Server) {
 	user, _ := startUser(t, server, "+@all &* ~*")
-	require.NoError(t, locktest.OverServers(t, []*redisproc.Server{server}, sharerOptions()...).Init(t.Context()))
+	require.NoError(t, locktest.OverServers(t, []*redisproc.Server{server}, sharerOptions()...).InitForce(t.Context()))
 
 	for scheme, key := range map[string]string{"redis": "redlock:p:lock:address@" + server.Addr(), "redis+endpoint": probeRecordKey(server.Addr())} {
 		nodes, err := redlock.ParseNodes(scheme + "://" + locktest.ACLUser + ":" + locktest.ACLPassword + "@" + server.Addr())

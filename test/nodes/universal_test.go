@@ -40,7 +40,7 @@ func sharesLocks(t *testing.T, url string, lists ...[]redlock.Node) {
 	nodes, err := redlock.ParseNodes(url)
 	require.NoError(t, err)
 	operator := locktest.OverRealGroup(t, nodes, silently)
-	require.NoError(t, operator.Init(t.Context()))
+	require.NoError(t, operator.InitForce(t.Context()))
 	for i, list := range lists {
 		name := fmt.Sprint("job", i)
 		lease, err := locktest.OverRealGroup(t, list, silently).TryAcquire(t.Context(), name)

@@ -212,7 +212,7 @@ func (top topology) renew(t *testing.T, user, prefix, mode string) {
 
 	l := top.locker(t, user, prefix, mode)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 }
 
 // lock uses a lock with all its records, and a mutex of package redsync where the prefix allows one.

@@ -95,7 +95,7 @@ func NewPromotion(t *testing.T, opts ...redlock.Option) *Promotion {
 	p.Heir.Demote()
 	p.One, p.Two = AddressOf(p.Old), AddressOf(p.Old)
 	p.A, p.B = OverEndpoint(t, p.One, opts...), OverEndpoint(t, p.Two, opts...)
-	require.NoError(t, p.A.Init(t.Context()))
+	require.NoError(t, p.A.InitForce(t.Context()))
 	return p
 }
 
@@ -115,7 +115,7 @@ func NewAddress(t *testing.T) *Promotion {
 	p.One, p.Two = AddressOf(p.Old), AddressOf(p.Old)
 	p.A, p.B = OverAddress(t, p.One), OverAddress(t, p.Two)
 	operator := OverAddress(t, p.Old.Dialer())
-	require.NoError(t, operator.Init(t.Context()))
+	require.NoError(t, operator.InitForce(t.Context()))
 	require.NoError(t, operator.Close())
 	return p
 }

@@ -233,7 +233,7 @@ func OverGroup(t *testing.T, f *FakeGroup, opts ...redlock.Option) *redlock.Lock
 func TwoMasters(t *testing.T, before func(mems []*memnode.Node)) (mems []*memnode.Node, held *redlock.Lease) {
 	t.Helper()
 	mems = MemNodes(2)
-	require.NoError(t, OverGroup(t, NewFakeGroup(mems).Names(0, 1)).Init(t.Context()))
+	require.NoError(t, OverGroup(t, NewFakeGroup(mems).Names(0, 1)).InitForce(t.Context()))
 	if before != nil {
 		before(mems)
 	}

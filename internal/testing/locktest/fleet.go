@@ -41,7 +41,7 @@ const (
 func NewFleet(t *testing.T, list string, opts ...redlock.Option) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Mems: MemNodes(10)}
-	require.NoError(t, f.Client(list, 0, opts...).Init(t.Context()))
+	require.NoError(t, f.Client(list, 0, opts...).InitForce(t.Context()))
 	return f
 }
 

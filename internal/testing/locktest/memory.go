@@ -42,7 +42,7 @@ func Scenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *red
 		opts := append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)
 		a, b := OverMem(t, mems, opts...), OverMem(t, mems, opts...)
 		StopListWatch(a, b) // the nodes are asked what the scenario asks, and no more
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		require.NoError(t, b.Do(t.Context(), "warm", func(context.Context) error { return nil }))
 		violation = f(t, mems, a, b)
 	})
@@ -53,7 +53,7 @@ func Scenario(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *red
 func InitialisedNodes(t *testing.T, n int) []*memnode.Node {
 	t.Helper()
 	mems := MemNodes(n)
-	require.NoError(t, OverMem(t, mems).Init(t.Context()))
+	require.NoError(t, OverMem(t, mems).InitForce(t.Context()))
 	return mems
 }
 

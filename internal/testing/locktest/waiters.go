@@ -86,7 +86,7 @@ func WakeWorld(t *testing.T, f func(t *testing.T, mems []*memnode.Node, a, b *re
 			n.Delay(100 * time.Microsecond)
 		}
 		a, b := OverMem(t, mems), OverMem(t, mems)
-		require.NoError(t, a.Init(t.Context()))
+		require.NoError(t, a.InitForce(t.Context()))
 		StopListWatch(a, b) // calls are counted
 		for _, l := range []*redlock.Locker{a, b} {
 			require.NoError(t, l.Do(t.Context(), "warm", func(context.Context) error { return nil }))

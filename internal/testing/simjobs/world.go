@@ -48,7 +48,7 @@ func play(t *testing.T, seed uint64, f func(*world)) Result {
 	synctest.Test(t, func(t *testing.T) {
 		w.t, w.nodes = t, locktest.MemNodes(3)
 		l := locktest.OverMem(t, w.nodes)
-		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, l.InitForce(t.Context()))
 		require.NoError(t, l.Close())
 		f(w)
 		time.Sleep(time.Hour) // requests that a pause holds back must end before the bubble does

@@ -61,7 +61,7 @@ func TestAnswersBesideLocksWithoutAPrefix(t *testing.T) {
 	l, err := redlock.New([]redlock.Node{redlock.Client(client)}, redlock.WithKeyPrefix(""))
 	require.NoError(t, err)
 	defer l.Close()
-	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, l.InitForce(t.Context()))
 
 	anybody := func(*http.Request) string { return "anybody" }
 	h := httplock.Idempotent(l, redisanswers.New(client, time.Hour), anybody, redlock.WithWait(time.Minute))(http.NotFoundHandler())
