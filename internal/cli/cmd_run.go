@@ -34,8 +34,8 @@ type runCmd struct {
 	MaxHold     duration  `help:"Stop the command after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. For that, give -n and --quorum-wait 0s, since a host that waits may repeat the job. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
-	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. Give the zone in which your scheduler counts, the same on all hosts. By default $CRON_TZ, or else $TZ, or else the host's zone." placeholder:"ZONE" name:"time-zone"`
-	OncePer     duration  `help:"Run the command at most once in this period, across all hosts. The period begins when a run starts. Give half the interval between runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
+	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. Give the zone in which your scheduler counts. All hosts must agree on it: a host with another zone is refused. By default $CRON_TZ, or else $TZ, or else the host's zone." placeholder:"ZONE" name:"time-zone"`
+	OncePer     duration  `help:"Run the command at most once in this period, across all hosts. The period begins when a run starts. Give the interval between runs, as in 24h for a daily job: a start that is slightly early waits for the period's end." default:"0s" placeholder:"D" name:"once-per"`
 	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that starts or is waiting runs the command again."`
 	CrashPause  duration  `help:"If the holder crashes, grant the lock to nobody for this long, since work that it started elsewhere may continue. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
 	Fair        bool      `help:"Grant the lock in FIFO order among all hosts that use --fair."`
@@ -126,7 +126,6 @@ func (c *runCmd) check(a *app) error {
 
 // Run is called by kong to execute the command.
 func (c *runCmd) Run(a *app) error {
-	c.warnOfNoPeriod(a)
 	if err := c.check(a); err != nil {
 		return err
 	}
