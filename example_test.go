@@ -25,7 +25,7 @@ func example(opts ...redlock.Option) (*redlock.Locker, *redlocktest.Nodes) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := locker.Init(context.Background()); err != nil {
+	if err := locker.InitForce(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	return locker, nodes
@@ -654,7 +654,7 @@ func ExampleShard() {
 	}
 	locks := redlock.Shard(groups...)
 	defer locks.Close()
-	if err := locks.Init(context.Background()); err != nil {
+	if err := locks.InitForce(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 

@@ -104,7 +104,7 @@ func openOnCache(ctx context.Context, client string, addrs []string) (*ours, err
 	if err != nil {
 		return nil, err
 	}
-	if err := l.Init(ctx); err != nil {
+	if err := l.InitForce(ctx); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return &ours{l}, nil

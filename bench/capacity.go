@@ -94,7 +94,7 @@ func (c capacity) measure(ctx context.Context) (out costs, err error) {
 		return out, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	if err := l.Init(ctx); err != nil {
+	if err := l.InitForce(ctx); err != nil {
 		return out, err
 	}
 	mine := &ours{l}

@@ -219,7 +219,7 @@ func writeCertificate(file string, key crypto.Signer) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, ServerName: name}, os.WriteFile(file, text, 0o600)
 }
 
-// seal runs Init without a delay, so that a library that cannot connect from afar still gets its rows.
+// seal runs InitForce without a delay, so that a library that cannot connect from afar still gets its rows.
 func (d *deployment) seal(ctx context.Context) error {
 	r, err := d.route(ctx, 0)
 	if err != nil {
@@ -230,7 +230,7 @@ func (d *deployment) seal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(l.Init(ctx), l.Close())
+	return errors.Join(l.InitForce(ctx), l.Close())
 }
 
 // oneAddress is the deployment for clients that have to discover all servers but the first.

@@ -80,13 +80,13 @@ func (s *site) nodes(count func(toSentinel bool)) []redlock.Node {
 	return []redlock.Node{redlock.Endpoint(opt.Simple())}
 }
 
-// seal runs Init, which spares the fleet the quarantine of a first start.
+// seal runs InitForce, which spares the fleet the quarantine of a first start.
 func (s *site) seal(ctx context.Context) error {
 	l, err := newLocker(s.nodes(func(bool) {}), redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		return err
 	}
-	return errors.Join(l.Init(ctx), l.Close())
+	return errors.Join(l.InitForce(ctx), l.Close())
 }
 
 // open returns the client of one process. Its acquire tries once.

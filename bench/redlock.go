@@ -30,7 +30,7 @@ func openRedlock(ctx context.Context, addrs []string) (locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.Init(ctx); err != nil {
+	if err := l.InitForce(ctx); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return &ours{l}, nil

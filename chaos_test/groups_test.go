@@ -133,7 +133,7 @@ func initURLs(t *testing.T, urls ...string) {
 		t.Fatal(err)
 	}
 
-	if err := lock.Init(t.Context()); err != nil {
+	if err := lock.InitForce(t.Context()); err != nil {
 		t.Fatalf("Init: %v", err)
 	}
 	if err := lock.Close(); err != nil {

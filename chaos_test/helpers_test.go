@@ -37,12 +37,12 @@ func newLocker(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Lo
 	return l
 }
 
-// initNodes seals new nodes, so that they vote without a quarantine. Init needs an answer from every node and is not
+// initNodes seals new nodes, so that they vote without a quarantine. That needs an answer from every node and is not
 // under test here, so it gets a long timeout: the machine may be busy starting containers.
 func initNodes(t *testing.T, addrs []string, opts ...redlock.Option) {
 	t.Helper()
 	opts = append(slices.Clone(opts), redlock.WithNodeTimeout(5*time.Second))
-	if err := newLocker(t, addrs, opts...).Init(t.Context()); err != nil {
+	if err := newLocker(t, addrs, opts...).InitForce(t.Context()); err != nil {
 		t.Fatalf("Init: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func newLocker() *redlock.Locker {
 	locker, err := redlock.New(redlocktest.NewNodes(3).Nodes()) // in a service: redlock.ParseNodes
 	if err == nil {
-		err = locker.Init(context.Background())
+		err = locker.InitForce(context.Background()) // only for nodes that a test has made
 	}
 	if err != nil {
 		panic(err)
@@ -66,7 +66,7 @@ func ExampleElection_Run_preferred() {
 	host := func() *redlock.Locker {
 		locker, err := redlock.New(nodes.Nodes(), redlock.WithTTL(3*time.Second)) // short, to keep the example quick
 		if err == nil {
-			err = locker.Init(context.Background())
+			err = locker.InitForce(context.Background()) // only for nodes that a test has made
 		}
 		if err != nil {
 			panic(err)

@@ -269,7 +269,7 @@ func ExampleMetrics() {
 		return
 	}
 	defer locker.Close()
-	_ = locker.Init(context.Background())
+	_ = locker.InitForce(context.Background())
 	metrics.Watch(locker)
 
 	w := httptest.NewRecorder()
@@ -301,7 +301,7 @@ func ExampleNewWithNames() {
 	metrics.Watch(locker) // the gauges
 	registry.MustRegister(metrics)
 
-	_ = locker.Init(context.Background())
+	_ = locker.InitForce(context.Background())
 	_ = locker.Do(context.Background(), "order:4711", func(context.Context) error { return nil })
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequestWithContext(context.Background(), http.MethodGet, "/metrics", nil))

@@ -28,8 +28,8 @@ func NewLocker(tb testing.TB, n int, opts ...redlock.Option) (*redlock.Locker, *
 	nodes := NewNodes(n)
 	l := nodes.NewLocker(tb, opts...)
 
-	// New nodes would grant no locks during their quarantine.
-	if err := l.Init(context.Background()); err != nil {
+	// These nodes never held a lock, so they need no quarantine.
+	if err := l.InitForce(context.Background()); err != nil {
 		tb.Fatalf("redlocktest: init: %v", err)
 	}
 	return l, nodes
@@ -38,8 +38,8 @@ func NewLocker(tb testing.TB, n int, opts ...redlock.Option) (*redlock.Locker, *
 // Nodes is a set of in-memory nodes, which the Lockers of a test share. The nodes outlive the Lockers.
 type Nodes struct{ nodes []*Node }
 
-// NewNodes returns n new nodes, for Lockers that you create yourself. Like new servers, they are in quarantine unless you
-// call [redlock.Locker.Init] before the first lock.
+// NewNodes returns n new nodes, for Lockers that you create yourself. Like new servers, they begin with a quarantine. To skip
+// it, call [redlock.Locker.InitForce] before the first lock.
 func NewNodes(n int) *Nodes { return NewNamedNodes("mem", n) }
 
 // NewNamedNodes is like NewNodes, but names the nodes prefix0, prefix1 and so on. Use it for the groups of a

@@ -129,7 +129,7 @@ func fleet(ctx context.Context) (lockers []*redlock.Locker, nodes []*memnode.Nod
 		}
 		lockers = append(lockers, l)
 	}
-	if err := lockers[0].Init(ctx); err != nil {
+	if err := lockers[0].InitForce(ctx); err != nil {
 		closeAll(lockers)
 		return nil, nil, err
 	}

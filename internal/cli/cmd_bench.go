@@ -9,9 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/config"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // benchCmd measures the lock's latency and throughput on a deployment. cmd_bench_meter.go has the measurements.
@@ -81,9 +79,9 @@ func (c *benchCmd) Run(a *app) (err error) {
 		clients = append(clients, l)
 	}
 
-	// Init's warning about servers that have just started does not apply, since these never held a lock.
+	// Servers that bench has started need no quarantine, since they never held a lock.
 	if c.SelfHosted > 0 {
-		if _, err := change.Init(ctx, nodeset.Of(clients[0]), false); err != nil {
+		if err := clients[0].InitForce(ctx); err != nil {
 			return err
 		}
 	}

@@ -161,7 +161,7 @@ func (c *demoCmd) servers(a *app, bed *trialNodes) ([]*redlock.Locker, error) {
 		lockers = append(lockers, l)
 	}
 
-	// The demo's prefix is new, so Init may let the nodes vote without a quarantine.
+	// Nobody can have held a lock here: the nodes are the demo's own, or its prefix is random.
 	if err := lockers[0].Init(a.ctx); err != nil {
 		closeAll(lockers)
 		return nil, err

@@ -27,7 +27,7 @@ type stage struct {
 }
 
 const (
-	initialized = "redlock init\n"
+	initialized = "redlock init --force\n"
 	held        = initialized + `redlock run backup -- sh -c 'until [ -e done ]; do sleep 0.05; done' &
 trap ': >done; wait' EXIT
 until redlock inspect backup; do sleep 0.05; done

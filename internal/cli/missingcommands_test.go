@@ -89,7 +89,7 @@ func harden(t *testing.T, command, way string) *hardened {
 	}
 
 	// If init fails, the first job waits for a quarantine.
-	if r := call(t, h.env, "init"); r.code != exitOK {
+	if r := call(t, h.env, "init", "--force"); r.code != exitOK {
 		h.requireNamed(t, r.err)
 	}
 

@@ -32,7 +32,7 @@ func deployment() (*redlock.Locker, asynq.RedisClientOpt, func()) {
 	}
 	l, err := redlock.New(nodes)
 	if err == nil {
-		err = l.Init(ctx)
+		err = l.InitForce(ctx)
 	}
 	if err != nil {
 		panic(err)

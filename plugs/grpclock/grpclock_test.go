@@ -62,7 +62,7 @@ func ExampleUnary() {
 	ctx := context.Background()
 	locker, err := redlock.New(redlocktest.NewNodes(3).Nodes()) // in a service: redlock.ParseNodes
 	if err == nil {
-		err = locker.Init(ctx)
+		err = locker.InitForce(ctx) // only for nodes that a test has made
 	}
 	if err != nil {
 		panic(err)

@@ -59,7 +59,7 @@ func ExampleOneAtATime() {
 	defer db.Close()
 	locker, err := redlock.New(redlocktest.NewNodes(3).Nodes()) // in a service: redlock.ParseNodes
 	if err == nil {
-		err = locker.Init(ctx)
+		err = locker.InitForce(ctx) // only for nodes that a test has made
 	}
 	if err != nil {
 		panic(err)

@@ -55,7 +55,7 @@ func scenarioIdleBesideEmpty(t *testing.T) string {
 			m.Forget()
 		}
 		time.Sleep(time.Minute)
-		if locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(time.Minute)).Init(t.Context()) != nil {
+		if locktest.OverMem(t, mems, locktest.NoLog, redlock.WithMaxTTL(time.Minute)).InitForce(t.Context()) != nil {
 			return "the servers are sealed for the forgotten client's settings"
 		}
 		return ""

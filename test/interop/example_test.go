@@ -23,7 +23,7 @@ func server() (addr string, stop func()) {
 	}
 	l, err := redlock.New([]redlock.Node{redlock.Master(&redis.Options{Addr: s.Addr()})}, redlock.WithKeyPrefix(""))
 	if err == nil {
-		err = l.Init(ctx)
+		err = l.InitForce(ctx)
 	}
 	if err != nil {
 		panic(err)

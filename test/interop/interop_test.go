@@ -53,7 +53,7 @@ func newBoth(t *testing.T, n int) *both {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	if err := l.Init(t.Context()); err != nil {
+	if err := l.InitForce(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	b.ours = l

@@ -157,7 +157,7 @@ func TestReseal_WritesNothingAfterARivalCommand(t *testing.T) {
 		"another max TTL":   resealWith("012", longerMaxTTL),
 		"retiring":          func(f *fleet) error { return f.Retire("012") },
 		"init with other settings, after an eviction": func(f *fleet) error {
-			return errors.Join(unseal("012")(f), f.Client("012", 0, longerMaxTTL).Init(context.Background()))
+			return errors.Join(unseal("012")(f), f.Client("012", 0, longerMaxTTL).InitForce(context.Background()))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

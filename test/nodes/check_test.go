@@ -528,7 +528,7 @@ func TestServersThatHidePartsOfInfo_VoteOnlyIfSafeOrWithBestEffort(t *testing.T)
 				l, err := redlock.New([]redlock.Node{redlock.Master(opt)}, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 				require.NoError(t, err)
 				defer func() { require.NoError(t, l.Close()) }()
-				if err := l.Init(t.Context()); err != nil {
+				if err := l.InitForce(t.Context()); err != nil {
 					require.ErrorIs(t, err, redlock.ErrConfig)
 				}
 				return l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0))

@@ -131,7 +131,7 @@ func newTrier(t *testing.T, url, name string, wait time.Duration, prepared bool)
 		s.lockers[i] = locktest.OverRealGroup(t, nodes, silently, redlock.WithNodeTimeout(0), redlock.WithKeyPrefix(name+":"), redlock.WithQuorumWait(wait))
 	}
 	if prepared {
-		require.Eventually(t, func() bool { return s.lockers[0].Init(t.Context()) == nil }, tablePatience, time.Second)
+		require.Eventually(t, func() bool { return s.lockers[0].InitForce(t.Context()) == nil }, tablePatience, time.Second)
 	}
 	return s
 }

@@ -57,7 +57,7 @@ func monitoredMaster(t *testing.T, sentinels int, lines string) (*redisproc.Grou
 }
 
 func initNodes(t *testing.T, nodes ...redlock.Node) error {
-	return locktest.OverRealGroup(t, nodes, silently).Init(t.Context())
+	return locktest.OverRealGroup(t, nodes, silently).InitForce(t.Context())
 }
 
 func setPassword(t *testing.T, password string, servers ...*redisproc.Server) {

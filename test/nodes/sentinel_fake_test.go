@@ -574,7 +574,7 @@ func TestASentinelThatDoesNotKnowTheGroupIsNotKept(t *testing.T) {
 		},
 	})}, locktest.NoLog)
 
-	require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return l.InitForce(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
 }
 
 // startLoneSentinel starts a master, and a sentinel of it for the group "main".

@@ -157,7 +157,8 @@ func New(ctx context.Context, spec Spec) (_ *Testbed, err error) {
 	return tb, tb.noteInitialState(ctx)
 }
 
-// seal prepares the nodes as redlock init does, and sets f.locker.
+// seal lets the nodes vote at once, and sets tb.locker. They need no quarantine, since nobody can have held a lock there:
+// the servers are the run's own, or the prefix is random.
 func (tb *Testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
 	sealed := tb.spec.Settings
 	sealed.Prefix = tb.Prefix
@@ -172,7 +173,7 @@ func (tb *Testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(patient.Init(ctx), patient.Close())
+	return errors.Join(patient.InitForce(ctx), patient.Close())
 }
 
 // noteInitialState notes how the nodes are before the first client, as far as faults need that.

@@ -37,7 +37,7 @@ const (
 	Finish Pass = "finish"
 )
 
-// NewFleet returns a Fleet in which Init has sealed a list.
+// NewFleet returns a Fleet in which InitForce has sealed a list.
 func NewFleet(t *testing.T, list string, opts ...redlock.Option) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Mems: MemNodes(10)}

@@ -99,7 +99,7 @@ func (w *world) play() {
 
 // init seals the nodes.
 func (w *world) init(p *process) {
-	for errors.Is(p.l.Init(context.Background()), redlock.ErrNoQuorum) {
+	for errors.Is(p.l.InitForce(context.Background()), redlock.ErrNoQuorum) {
 		continue // somebody was held up for too long
 	}
 }

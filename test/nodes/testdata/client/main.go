@@ -84,7 +84,7 @@ func (c *client) do(ctx context.Context, verb, name string, args []string) (resu
 	lease := c.leases[name]
 	switch verb {
 	case "init":
-		return "", c.locker.Init(ctx)
+		return "", c.locker.InitForce(ctx)
 	case "acquire":
 		lease, err = c.acquire(ctx, name, args)
 	case "redeem":

@@ -33,7 +33,7 @@ func main() {
 	}
 	switch os.Args[2] {
 	case "init":
-		if err := locker.Init(context.Background()); err != nil {
+		if err := locker.InitForce(context.Background()); err != nil {
 			log.Fatal(err)
 		}
 		return
