@@ -53,11 +53,16 @@ func (r *request) prepareJob(ctx context.Context) (limit tickLimits, err error) 
 
 	// Read the records before the lock is asked for, so that a job that has run need not wait for its holder.
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, want)
+	return limit, r.checkRecords(ctx)
+}
+
+// checkRecords reads the job's run records, and returns an error if they refuse the caller.
+func (r *request) checkRecords(ctx context.Context) error {
 	refusal, err := r.job.Check(ctx)
 	if refusal != nil {
-		return limit, r.doneError(refusal)
+		return r.doneError(refusal)
 	}
-	return limit, err
+	return err
 }
 
 // lastTryFor returns when the wait for a quorum has to end so as not to hold up the run of the next tick, or the zero time.

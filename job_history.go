@@ -268,6 +268,9 @@ type JobStatus struct {
 // Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. For a lock that
 // is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun], but Job
 // also takes the names that only package redsync can lock, since those can have a crash pause.
+//
+// With [ErrNoQuorum], as in a quarantine, the status has the runs that the nodes which answered show. Later ones may be
+// missing, and outcomes may be out of date.
 func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err := l.checkName(name); err != nil {
 		return JobStatus{}, err
@@ -278,22 +281,22 @@ func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 		job, err = l.readJob(ctx, name)
 		return err
 	})
-	if err != nil {
-		return JobStatus{}, l.majority().withKinds(err)
+	err = l.majority().withKinds(err)
+	if err != nil && !errors.Is(err, ErrNoQuorum) {
+		return JobStatus{}, err
 	}
-	return job, nil
+	return job, err
 }
 
 // readJob reads the run records and the crash marker of a lock.
 func (l *Locker) readJob(ctx context.Context, name string) (JobStatus, error) {
 	s, err := marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
-	if err != nil {
-		return JobStatus{}, err
-	}
-
 	job := JobStatus{Name: name, PeriodLeft: s.Left}
 	for i := range s.Runs {
 		job.Runs = append(job.Runs, recordOf(&s.Runs[i]))
+	}
+	if err != nil {
+		return job, err
 	}
 
 	job.PauseLeft, job.Crashed, err = marker.NewCrash(l.nodes, name, l.settings.lock.bucket).Status(ctx)
@@ -343,10 +346,11 @@ type ResetResult struct {
 	Period     bool // the period of WithOncePer was ended
 	CrashPause bool // a crash pause was ended, or a crash that would have begun one was cleared
 	Tick       bool // a tick far ahead of the nodes' clocks was cancelled; it was recorded while they were wrong
+	TimeZone   bool // the time zone of the job's schedule was forgotten, so the next run sets it
 }
 
-// Reset ends the period of the job on name and its crash pause, so that the next caller runs at once. A tick that has
-// run stays used; to repeat it, run the job without a tick.
+// Reset ends the period of the job on name and its crash pause, so that the next caller runs at once. It also lets the
+// next run have another time zone. A tick that has run stays used; to repeat it, run the job without a tick.
 //
 // Reset holds the lock while it works. It waits for the lock as [Locker.Acquire] does, with the same options and
 // errors, except that no period, tick or crash pause blocks it.
@@ -370,10 +374,11 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 	defer func() { _ = lease.Release(ctx) }()
 
 	bucket := lease.hold.options().bucket
-	ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token())
+	cleared, err := marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token())
 	if err != nil {
 		return ended, err
 	}
+	ended = ResetResult{Period: cleared.Period, Tick: cleared.Tick, TimeZone: cleared.Zone}
 
 	ended.CrashPause, err = marker.NewCrash(l.nodes, name, bucket).Reset(ctx, lease.Token())
 	return ended, err

@@ -19,10 +19,14 @@ import (
 // period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
 // keeps two runs from overlapping, under its usual assumptions.
 //
+// Give the interval between the job's starts, such as 24 hours for a daily job. A start that is early by at most a tenth
+// of the period and a minute waits for the period's end, and then runs. So does one that is early because the last run
+// had to wait, by at most half the period. The call's context, and its wait for a holder or [WithQuorumWait], must allow
+// that; [Locker.TryAcquire] never waits for it.
+//
 // For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so a
-// run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. Use half
-// the interval between two runs, such as 12 hours for a daily job. If period is shorter than that of the last run, the
-// shorter one applies at once. [Locker.Reset] ends a period.
+// run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. If period
+// is shorter than that of the last run, the shorter one applies at once. [Locker.Reset] ends a period.
 //
 // Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes or its
 // function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark] is called.
@@ -45,6 +49,8 @@ func WithOncePer(period time.Duration) LockOption {
 // hosts must compute in the same way. A caller whose tick is not after the last recorded one gets a *[DoneError],
 // however late it comes. So a missed tick can no longer run once a later one has. Ticks are compared in whole
 // milliseconds.
+//
+// A tick whose date and time of day have had a run in another time zone is a *[ConfigError], since it would run twice.
 //
 // A tick that is more than 5 minutes ahead of the nodes' clocks, or more than 366 days behind, is a *[ConfigError]. The
 // guarantee and its limits are those of [WithOncePer]. If both options are given, both must admit the run.
@@ -70,7 +76,10 @@ type Schedule interface {
 // wait for the lock ends when the next tick is due, so that a missed tick is not run late. If WithTick is also given,
 // it sets the tick, and the schedule is used only to count missed ticks.
 //
-// The ticks must not depend on when a program started, and all hosts must use the same time zone. An interval, such as
+// The nodes record the time zone of the times that Next returns, and a host with another zone gets a *[ConfigError]. To
+// change the zone on purpose, call [Locker.Reset] between two runs.
+//
+// The ticks must not depend on when a program started. An interval, such as
 // "@every 1h" of robfig/cron, has no fixed ticks. Unless [WithOncePer] is given too, the call then logs a warning, and
 // uses a period of the interval less the time by which a host may be early: 59 minutes in this example.
 func WithSchedule(schedule Schedule) LockOption {
@@ -137,6 +146,8 @@ type DoneError struct {
 	// OffSchedule reports that the period has probably cancelled a run that was due: the last run began more than half a
 	// period ago, or too soon after the run before it. It is false if callers kept arriving throughout the period.
 	OffSchedule bool
+
+	refusal marker.Refusal
 }
 
 func (e *DoneError) Error() string {
@@ -168,8 +179,12 @@ func (e *DoneError) Error() string {
 	if e.Outcome == RunFailed {
 		b.WriteString("; " + diag.ForReader("WithRerun", "--rerun") + " repeats such runs")
 	}
-	if e.OffSchedule {
-		b.WriteString("; if a run was due now, it is dropped: give the job its schedule with " + diag.ForReader("WithSchedule", "--schedule") + ", or a period of half the time between two runs")
+	switch {
+	case !e.OffSchedule:
+	case e.refusal.IsEarly:
+		b.WriteString("; if a run was due now, it is dropped: let the start wait that long, with " + diag.ForReader("Do or Acquire and a longer WithWait", "a longer --wait"))
+	default:
+		b.WriteString("; if a run was due now, it is dropped: give the job its schedule with " + diag.ForReader("WithSchedule", "--schedule"))
 	}
 	return b.String()
 }
@@ -185,7 +200,7 @@ func (e *DoneError) Is(target error) bool {
 // doneError converts a refusal into the caller's error.
 func (r *request) doneError(refusal *marker.Refusal) *DoneError {
 	run := recordOf(&refusal.Run)
-	e := &DoneError{Name: r.name, Since: run.Start, Label: run.Label, RetryAfter: refusal.Left, Outcome: run.Outcome, Reason: run.Reason, OffSchedule: refusal.OffSchedule}
+	e := &DoneError{Name: r.name, Since: run.Start, Label: run.Label, RetryAfter: refusal.Left, Outcome: run.Outcome, Reason: run.Reason, OffSchedule: refusal.OffSchedule, refusal: *refusal}
 	if refusal.ByTick {
 		e.Tick = run.Tick
 	}

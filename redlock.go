@@ -60,13 +60,16 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 // acquire is the retry loop of every kind of call. It tries until the caller has the lock, or the call's limits end it.
 func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 	tick, err := r.prepareSteps(ctx)
-	if err != nil {
-		return nil, err
-	}
 
 	// The first try uses the same reading of the clock as the limits, so that even the shortest wait enters a line.
 	now := time.Now()
 	r.limits = newLimits(&r.opts, tick, now)
+	if err != nil {
+		if err := r.outwaitPeriod(ctx, err); err != nil {
+			return nil, err
+		}
+		now = time.Now()
+	}
 
 	// During an outage the calls of a Locker take turns to try the nodes (wait_quorum.go).
 	turns := r.l.newQuorumWait(r.l.stopping)
@@ -85,7 +88,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 
 		switch retry, retryAt := r.limits.planRetry(failed, time.Now()); retry {
 		case giveUp:
-			err = r.withAdvice(failed.err)
+			err = r.outwaitPeriod(ctx, r.withAdvice(failed.err))
 		case retryAtOnce:
 		case retryLater:
 			r.l.logOutage(failed.err)

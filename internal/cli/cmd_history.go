@@ -138,11 +138,11 @@ func (c *historyCmd) Run(a *app) error {
 	defer l.Close()
 
 	s, err := l.Job(a.ctx, c.Name)
+	job := jobOf(s, len(s.Runs))
 	if err != nil {
-		return err
+		return a.printUncertain(&job, err)
 	}
 
-	job := jobOf(s, len(s.Runs))
 	switch {
 	case a.flags.JSON:
 		if err := a.printJSON(job); err != nil {
@@ -161,6 +161,26 @@ func (c *historyCmd) Run(a *app) error {
 		return exitError(exitFailed)
 	}
 	return nil
+}
+
+// printUncertain prints the runs that were read without a quorum, and returns the error for that. People ask whether a job
+// has run just after an outage, when the nodes are in quarantine.
+func (a *app) printUncertain(job *jobJSON, cause error) error {
+	if len(job.Runs) == 0 {
+		return cause
+	}
+
+	err := &rewordedError{"these runs are uncertain: later ones may be missing, and a lost one may have an outcome; " + failureOf(cause).Text, cause}
+	if !a.flags.JSON {
+		a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))
+		return err
+	}
+
+	unknown := failureOf(err)
+	return a.endList(&unknown, a.printJSON(struct {
+		*jobJSON
+		Error *failure `json:"error"`
+	}{job, &unknown}))
 }
 
 // historyRows has a row for each run, and one for the ticks that were missed before it.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// resetCmd ends a job's period or a crash pause early, so that the next run may begin.
+// resetCmd ends a job's period or a crash pause early, so that the next run may begin. It also forgets the job's time zone.
 type resetCmd struct {
 	Name string   `arg:"" help:"The name of the job or lock."`
 	Wait duration `help:"How long to wait for the lock, which reset holds briefly." default:"1s" placeholder:"1s"`
@@ -22,12 +23,13 @@ type resetJSON struct {
 	Period     bool   `json:"period"`
 	CrashPause bool   `json:"crash_pause"`
 	Tick       bool   `json:"future_tick"`
+	TimeZone   bool   `json:"time_zone"`
 }
 
 // Run is called by kong to execute the command.
 func (c *resetCmd) Run(a *app) error {
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; add --yes to confirm", c.Name)}
+		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, and forget its time zone, so that its job may run again at once; add --yes to confirm", c.Name)}
 	}
 
 	l, err := a.locker()
@@ -45,7 +47,7 @@ func (c *resetCmd) Run(a *app) error {
 	}
 
 	if a.flags.JSON {
-		if err := a.printJSON(resetJSON{c.Name, ended.Period, ended.CrashPause, ended.Tick}); err != nil {
+		if err := a.printJSON(resetJSON{c.Name, ended.Period, ended.CrashPause, ended.Tick, ended.TimeZone}); err != nil {
 			return err
 		}
 	} else {
@@ -78,9 +80,13 @@ func resetText(ended redlock.ResetResult) string {
 	if ended.Tick {
 		what = append(what, "dropped a recorded tick that was in the future")
 	}
-
-	if what == nil {
-		return "nothing to end: it has no period and no crash pause. A tick that has already run is not reset; if you know that its work was not done, start the job by hand, and leave --schedule out"
+	if ended.TimeZone {
+		what = append(what, "forgot the time zone, which the next run sets")
 	}
-	return strings.Join(what, ", and ")
+
+	text := cmp.Or(strings.Join(what, ", and "), "nothing to end: it has no period and no crash pause")
+	if ended.Period || ended.CrashPause || ended.Tick {
+		return text
+	}
+	return text + ". A tick that has already run is not reset; if you know that its work was not done, start the job by hand, and leave --schedule out"
 }

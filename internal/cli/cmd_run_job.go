@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // This file is the part of run that handles jobs: --schedule and --once-per, a run's outcome, and the messages for a
@@ -29,7 +30,11 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	mayInheritRerun := a.isNested() && !a.given["rerun"]
 	hasOwnRerun := c.Rerun && !mayInheritRerun
 
+	hasPeriod := a.given["once-per"] || a.env[config.Name("once-per")] != ""
+
 	switch {
+	case hasPeriod && c.OncePer == 0:
+		return &usageError{a.source("once-per") + " is 0, so every host would run the command; give a period, or leave it out"}
 	case hasOwnRerun && c.OncePer == 0 && !scheduled:
 		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
@@ -50,18 +55,7 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	if err != nil {
 		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, err)}
 	}
-
-	if warning := crontab.Warning(c.Schedule); warning != "" {
-		fmt.Fprintf(a.stderr, "redlock: warning: %s %.100q: %s\n", a.source("schedule"), c.Schedule, warning)
-	}
 	return nil
-}
-
-// warnOfNoPeriod warns of a period of 0. That is probably a miscalculation, but no error, since 0s is the default.
-func (c *runCmd) warnOfNoPeriod(a *app) {
-	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") {
-		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; set a period, or omit it\n", a.source("once-per"))
-	}
 }
 
 // source returns the flag's name if it was on the command line, and otherwise that of its variable.
@@ -150,9 +144,12 @@ func (c *runCmd) explainDone(done *redlock.DoneError) string {
 		b.WriteString(", or after " + resetLine(c.Name))
 	}
 	if done.OffSchedule {
-		advice := "use --schedule, or set --once-per to half of the time between two runs"
-		if c.schedule != nil {
+		advice := "use --schedule"
+		switch {
+		case c.schedule != nil:
 			advice = "leave --once-per out, once all hosts have --schedule"
+		case done.RetryAfter <= marker.Earliness(time.Duration(c.OncePer)):
+			advice = "with --wait 1m, a start that is this early waits for the end of the period"
 		}
 		b.WriteString("; that run probably belongs to an earlier tick, so this one is dropped: " + advice)
 	}
@@ -206,9 +203,6 @@ func (c *runCmd) describeHung(since time.Time, label, why string) string {
 // missedRunError is an [redlock.ErrHeld] that causes a missed run: the holder is overdue, or a crash pause is running.
 type missedRunError struct{ rewordedError }
 
-// tickTolerance is how long before its tick a run may begin, as in [redlock.WithSchedule].
-const tickTolerance = time.Minute
-
 // whyOverdue returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
 	// The tokens of foreign clients have no start time.
@@ -220,7 +214,7 @@ func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
 		// The holder is overdue at the tick after its own. A run that began just before a tick belongs to that tick.
 		next := c.schedule.Next(since)
 		after := c.schedule.Next(next)
-		beganEarly := next.Sub(since) <= min(tickTolerance, after.Sub(next)/2)
+		beganEarly := next.Sub(since) <= min(marker.Tolerance, after.Sub(next)/2)
 		if beganEarly {
 			next = after
 		}

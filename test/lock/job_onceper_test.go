@@ -195,7 +195,7 @@ func TestWithOncePer_RunsAgainWhenAllCopiesAreLost(t *testing.T) {
 
 // The losses that docs/design/run-records.md lists for a job's period: after these it runs twice, or not at all.
 func TestWithOncePer_DependsOnRecordsAndClocks(t *testing.T) {
-	const key = backend.RunPrefix + "lock:job"
+	const key, copied = backend.RunPrefix + "lock:job", backend.RunCopyPrefix + "lock:job"
 	for name, c := range map[string]struct {
 		spoil func(mems memNodes)
 		after time.Duration
@@ -203,8 +203,8 @@ func TestWithOncePer_DependsOnRecordsAndClocks(t *testing.T) {
 	}{
 		"nothing":             {func(memNodes) {}, time.Minute, redlock.ErrDone},
 		"the next day":        {func(memNodes) {}, time.Hour + time.Minute, nil},
-		"marks deleted":       {func(mems memNodes) { mems.Delete(key) }, time.Minute, nil},
-		"clock forward":       {func(mems memNodes) { mems[0].StepClock(time.Hour); mems[1:].Delete(key) }, time.Minute, nil},
+		"marks deleted":       {func(mems memNodes) { mems.Delete(key); mems.Delete(copied) }, time.Minute, nil},
+		"clock forward":       {func(mems memNodes) { mems[0].StepClock(time.Hour); mems[1:].Delete(key); mems[1:].Delete(copied) }, time.Minute, nil},
 		"one clock set back":  {func(mems memNodes) { mems[0].StepClock(-time.Hour) }, time.Hour + time.Minute, nil},
 		"two clocks set back": {func(mems memNodes) { mems[0].StepClock(-time.Hour); mems[1].StepClock(-time.Hour) }, time.Hour + time.Minute, redlock.ErrDone},
 	} {
@@ -285,11 +285,11 @@ func TestWithOncePer_ReportsADroppedRun(t *testing.T) {
 		runs   []time.Duration // before the call
 		want   bool
 	}{
-		"a late host":                  {12 * hour, []time.Duration{26 * hour, 2 * hour}, false},
-		"a late run the day before":    {12 * hour, []time.Duration{20 * hour, time.Minute}, false},
-		"the period is the interval":   {24 * hour, []time.Duration{24*hour - time.Second}, true},
-		"a run by hand in the evening": {12 * hour, []time.Duration{8 * hour}, true},
-		"a run by hand at night":       {12 * hour, []time.Duration{24 * hour, 3 * hour}, true},
+		"a late host":                   {12 * hour, []time.Duration{26 * hour, 2 * hour}, false},
+		"a late run the day before":     {12 * hour, []time.Duration{20 * hour, time.Minute}, false},
+		"a start that is far too early": {24 * hour, []time.Duration{23 * hour}, true},
+		"a run by hand in the evening":  {12 * hour, []time.Duration{8 * hour}, true},
+		"a run by hand at night":        {12 * hour, []time.Duration{24 * hour, 3 * hour}, true},
 	} {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			l, now := w.locker(redlock.WithOncePer(c.period)), time.Now().Add(2*day)

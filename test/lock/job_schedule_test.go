@@ -255,14 +255,9 @@ func TestJob_KeepsABoundedHistoryAndTheLastTick(t *testing.T) {
 		runs := jobOf(t, l).Runs
 		require.Len(t, runs, 20)
 		require.Equal(t, "host 49", runs[0].Label)
-		text, ttl, _ := w.mems[0].Get(backend.HistoryPrefix + "lock:job")
+		text, _, _ := w.mems[0].Get(backend.HistoryPrefix + "lock:job")
 		require.LessOrEqual(t, strings.Count(text, `"id"`), 22)
-		require.Equal(t, 400*day, ttl)
 		requireDone(t, runJob(t, l, nil, tick))
-
-		require.NoError(t, l.Do(t.Context(), "brief", nothing, redlock.WithOncePer(time.Minute)))
-		time.Sleep(3*day + time.Second)
-		require.NotContains(t, w.mems[0].Keys(), backend.HistoryPrefix+"lock:brief")
 	})
 }
 

@@ -122,9 +122,11 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 		before func(*testing.T, *redlock.Locker, *redlocktest.Node)
 		warns  bool
 	}{
-		"new":         {func(*testing.T, *redlock.Locker, *redlocktest.Node) {}, false},
-		"initialized": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { require.NoError(t, l.InitForce(t.Context())) }, false},
-		"begun":       {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { _ = quarantineError(t, l) }, true},
+		"new": {func(*testing.T, *redlock.Locker, *redlocktest.Node) {}, false},
+		"initialized": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) {
+			require.NoError(t, l.InitForce(t.Context()))
+		}, false},
+		"begun": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { _ = quarantineError(t, l) }, true},
 		"due": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
 			require.NoError(t, l.InitForce(t.Context()))
 			n.Demote()

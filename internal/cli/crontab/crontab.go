@@ -69,14 +69,9 @@ func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	return marker.InZone(utc, text, zone), nil
 }
 
-// Warning returns why a schedule that [Parse] accepts probably has other ticks than its author meant, or "". A ? belongs
-// in a day field. AWS requires one there, and has a year but no seconds, so its ? lands in the month or the hour.
-func Warning(text string) string {
-	fields, _, _ := cutZone(strings.Fields(text), nil)
-	if len(fields) < 5 {
-		return ""
-	}
-
+// checkQuestionMarks rejects a ? outside the day fields, since such a schedule has other ticks than its author meant. AWS
+// requires one in a day field, and has a year but no seconds, so its ? lands in the month or the hour.
+func checkQuestionMarks(fields []string) error {
 	var misplaced string
 	switch withoutSeconds := fields[len(fields)-5:]; {
 	case strings.Contains(withoutSeconds[3], "?"):
@@ -84,14 +79,14 @@ func Warning(text string) string {
 	case strings.Contains(withoutSeconds[1], "?"):
 		misplaced = "hour"
 	default:
-		return ""
+		return nil
 	}
 
-	warning := fmt.Sprintf("the ? is in the %s field, and means every %[1]s; write * if that is meant", misplaced)
+	advice := "write * for every " + misplaced
 	if len(fields) == 6 {
-		warning += ". The first of six fields is seconds: if the schedule is from AWS, leave out its last field, the year, and write days of the week as names"
+		advice += ". The first of six fields is seconds: if the schedule is from AWS, leave out its last field, the year, and write days of the week as names"
 	}
-	return warning
+	return fmt.Errorf("the ? is in the %s field, but belongs in a day field; %s", misplaced, advice)
 }
 
 // cutZone removes a zone prefix from the fields, and returns the zone that applies.
@@ -131,7 +126,7 @@ func checkForm(fields []string) error {
 	case slices.ContainsFunc(fields, func(field string) bool { return strings.Trim(field, ",") == "" }): // the parser would search every second of searchYears
 		return errors.New("it never fires: a field is an empty list")
 	}
-	return nil
+	return checkQuestionMarks(fields)
 }
 
 // stepped matches a numeric range with a step.

@@ -105,13 +105,16 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestAMisplacedQuestionMarkGetsAWarning(t *testing.T) {
+func TestAMisplacedQuestionMarkIsRefused(t *testing.T) {
 	for text, says := range map[string]string{
-		"0 3 * * ? *": "month field.*AWS", "TZ=UTC 0 3 * * ? *": "month field.*AWS", "0 3 ? * 2 *": "hour field.*AWS", "TZ=UTC 0 3 * ? *": "month field.*meant$",
-		"0 3 * * ?": "^$", "TZ=UTC 0 3 ? * MON": "^$", "0 0 3 * * ?": "^$", "0 0 3 ? * MON": "^$", "@daily": "^$",
+		"0 3 * * ? *": "month field.*AWS", "TZ=UTC 0 3 * * ? *": "month field.*AWS", "0 3 ? * 2 *": "hour field.*AWS", "TZ=UTC 0 3 * ? *": "month field.*month$",
 	} {
 		_, err := Parse(text, nil)
+		require.Regexp(t, says, err, text)
+	}
+
+	for _, text := range []string{"0 3 * * ?", "TZ=UTC 0 3 ? * MON", "0 0 3 * * ?", "0 0 3 ? * MON"} {
+		_, err := Parse(text, nil)
 		require.NoError(t, err, text)
-		require.Regexp(t, says, Warning(text), text)
 	}
 }

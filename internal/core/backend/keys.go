@@ -20,6 +20,7 @@ const (
 	ProbesPrefix     = OwnKeys + "p:"          // the probe records; the clients' prefix is followed by an address
 	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has ignored
 	LedgerPrefix     = OwnKeys + "d:"          // the ledger of cache mode: see ledger.go
+	JobsPrefix       = OwnKeys + "k:"          // the index of the jobs' lasting keys: see lib/lasting.lua
 	// TryPrefix names a key that never exists. On servers that let scripts write while they refuse plain writes, the
 	// closing check deletes this key. A script's acquire or extend counts only if that plain write is accepted.
 	TryPrefix = OwnKeys + "n:"
@@ -34,6 +35,7 @@ const (
 	CrashPrefix        = OwnKeys + "h:" // the crash marker: a holder that has not released, or the pause after its crash
 	AskPrefix          = OwnKeys + "a:" // the holder that is asked to release
 	RunPrefix          = OwnKeys + "r:" // the run that has used up the job's current period
+	RunCopyPrefix      = OwnKeys + "c:" // a copy of that key, which has no TTL
 	HistoryPrefix      = OwnKeys + "j:" // the last runs of the job
 	markPrefix         = OwnKeys + "b:" // see MarkKey
 )

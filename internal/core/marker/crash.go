@@ -26,7 +26,7 @@ type Crash struct {
 
 // NewCrash returns a Crash for the named lock.
 func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
-	return &Crash{site: newSite(set, backend.CrashPrefix, "", name, bucket)}
+	return &Crash{site: newSite(set, backend.CrashPrefix, name, bucket)}
 }
 
 // Enter writes the marker of token, which has just won the lock, before the acquire returns its lease. If the previous

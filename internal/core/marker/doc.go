@@ -22,8 +22,11 @@
 // # Words
 //
 //   - A marker is a key beside the lock's own. That of a job names a run, and expires with the run's period.
+//   - A job's history and a copy of its marker are lasting keys: they have no TTL, so that a server under a volatile-*
+//     policy does not evict them. An index has their ends, by which record.lua clears them.
 //   - A job runs at most once for each tick, which is a time of its schedule, or once in each period, which begins with
 //     a run. A run counts if it uses up its tick or period. With Rerun, only a successful run counts.
+//   - A caller is early if it is the scheduler's next start, and comes before the last run's period has ended.
 //   - A history's stamp is a digest of it. A write lists the stamps and markers that its writer has seen, and replaces
 //     no others.
 //   - A dead ticket can no longer be redeemed, but its keys may still block the lock.

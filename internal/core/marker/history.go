@@ -47,7 +47,10 @@ type Run struct {
 	Order     int64   `json:"order"` // higher than that of all earlier runs; based on the nodes' clocks, so it rises even if runs were lost
 	At        int64   `json:"at"`    // the start of the run by the nodes' clocks
 	Period    int64   `json:"period,omitempty"`
+	Late      int64   `json:"late,omitempty"` // with a period: for how long the run was due before it began
 	Tick      int64   `json:"tick,omitempty"`
+	Offset    *int    `json:"offset,omitempty"`     // the seconds by which the host's zone was ahead of UTC at Tick
+	Zone      string  `json:"zone,omitempty"`       // names the zone of the run's schedule, if that shows one
 	Previous  int64   `json:"previous,omitempty"`   // the previously recorded tick
 	Missed    int     `json:"missed,omitempty"`     // the number of ticks between Previous and Tick
 	AfterLoss bool    `json:"after_loss,omitempty"` // the previous run ended as Lost, and this run does not repeat it
@@ -55,9 +58,10 @@ type Run struct {
 	Rerun     bool    `json:"rerun,omitempty"`
 	Outcome   Outcome `json:"outcome,omitempty"`
 	Reason    string  `json:"reason,omitempty"`
-	End       int64   `json:"end,omitempty"`      // the end of the run by its host's clock
-	Reset     bool    `json:"reset,omitempty"`    // an operator has ended the run's period
-	Misdated  bool    `json:"misdated,omitempty"` // an operator has cancelled the run's tick, which was far in the future
+	End       int64   `json:"end,omitempty"`        // the end of the run by its host's clock
+	Reset     bool    `json:"reset,omitempty"`      // an operator has ended the run's period
+	Misdated  bool    `json:"misdated,omitempty"`   // an operator has cancelled the run's tick, which was far in the future
+	ZoneReset bool    `json:"zone_reset,omitempty"` // an operator has let later runs have another zone
 }
 
 // isCancelled reports whether the run is treated as if it had never begun.
@@ -74,6 +78,13 @@ func (r *Run) absorb(other *Run) {
 	r.Reset = r.Reset || other.Reset
 	r.Misdated = r.Misdated || other.Misdated
 	r.Polled = r.Polled || other.Polled
+	r.ZoneReset = r.ZoneReset || other.ZoneReset
+
+	// A client of 0.8 drops these from a history that it writes.
+	r.Late = max(r.Late, other.Late)
+	r.Offset = cmp.Or(r.Offset, other.Offset)
+	r.Zone = cmp.Or(r.Zone, other.Zone)
+
 	if other.Outcome.outranks(r.Outcome) {
 		r.Outcome = other.Outcome
 		r.Reason = other.Reason
@@ -88,7 +99,7 @@ func (r *Run) marker() string { return r.ID + " " + r.Label }
 const (
 	keptRuns    = 20
 	keptVoid    = 8  // void runs, which a node that was unreachable may still show as real runs
-	keptPeriods = 40 // the history's TTL in periods: twenty runs, if the period is half the time between runs
+	keptPeriods = 40 // the history's life in periods
 	keptAtLeast = 3 * 24 * time.Hour
 	keptAtMost  = 400 * 24 * time.Hour // for ticks: longer than the age of the oldest tick that is accepted
 )
@@ -194,7 +205,7 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 	h.runs = kept
 }
 
-// text returns the stored form of the history and its TTL, or "" if there are no runs.
+// text returns the stored form of the history and its life, or "" if there are no runs.
 func (h *history) text() (string, time.Duration) {
 	if len(h.runs) == 0 {
 		return "", 0

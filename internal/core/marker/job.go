@@ -41,6 +41,7 @@ func (w *Want) tick() int64 {
 type Job struct {
 	view
 	want Want
+	zone *time.Location // of want.Schedule; nil if that shows none
 
 	// busy is the mutex of the lease's methods. Save holds it while it waits for the nodes. Unlike a sync.Mutex, a
 	// channel lets the virtual time of testing/synctest pass while another goroutine is blocked on it.
@@ -50,6 +51,7 @@ type Job struct {
 	calledAtNodes int64         // calledAt by the nodes' clocks; 0 if they did not answer the first read
 	endedBefore   []string      // the IDs of the runs that already had an outcome at the first read
 	metOutage     bool          // the call has waited for a quorum
+	awaited       *Run          // the run for the end of whose period the call has waited, or nil
 
 	run     *Run          // the caller's own run; nil before addOwnRun and after Withdraw
 	began   clock.Instant // the start of run; zero if the run came with a ticket
@@ -64,7 +66,10 @@ type Job struct {
 
 // NewJob returns the Job for one call.
 func NewJob(set *nodeset.Set, name, bucket string, want Want) *Job {
-	return &Job{view: newView(set, name, bucket), want: want, busy: make(chan struct{}, 1), calledAt: clock.Read(set.Clock).Instant}
+	return &Job{
+		view: newView(set, name, bucket), want: want, zone: zoneOf(want.Schedule, want.Tick),
+		busy: make(chan struct{}, 1), calledAt: clock.Read(set.Clock).Instant,
+	}
 }
 
 // NoteOutage records that the call has waited for a quorum. A period that has ended meanwhile then still refuses it.
@@ -72,7 +77,7 @@ func (j *Job) NoteOutage() { j.metOutage = true }
 
 // Check reads the records without holding the lock. It returns a Refusal only if a majority shows the conflicting run;
 // a run on fewer nodes may still be withdrawn, so Begin decides. It returns an error only if the tick is too far from
-// the nodes' clocks.
+// the nodes' clocks, or in another time zone.
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	// A failed read is no error here, since Begin decides under the lock. The first read dates the caller's arrival, by
 	// which a run may refuse it even after the run's period (hasWaitedPastPeriod).
@@ -87,7 +92,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 		}
 	}
 
-	if err := j.checkTick(); err != nil {
+	if err := cmp.Or(j.checkTick(), j.checkZone()); err != nil {
 		return nil, err
 	}
 
@@ -151,7 +156,7 @@ const maxRounds = 5
 func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 	hasStored := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
 	for range maxRounds {
-		err := j.checkTick()
+		err := cmp.Or(j.checkTick(), j.checkZone())
 		if err != nil {
 			return nil, err
 		}
@@ -196,13 +201,14 @@ func (j *Job) addOwnRun(token, id string) {
 	if j.run == nil {
 		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: ThisProcess(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
 		j.began = clock.Read(j.set.Clock).Instant
+		j.datePeriod(j.run)
+		j.noteZone(j.run)
 	}
 
 	r := j.run
 	if j.find(id) == nil {
 		j.runs = append(j.runs, r)
 	}
-	r.At = j.now()
 	r.Order = j.nextOrder()
 
 	// The runs are sorted, so the last one before r decides. This caller holds the lock, so an open run has lost it.
@@ -392,11 +398,14 @@ func (j *Job) save(ctx context.Context, token string) error {
 	return j.noMajority(j.answers, hasWritten)
 }
 
-// Reset is an operator's way to let a job run again. It ends the current period, and cancels ticks that are far ahead
-// of the nodes' clocks. It reports which of the two it did. token must hold the lock.
-func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err error) {
+// Cleared says what Reset has ended.
+type Cleared struct{ Period, Tick, Zone bool }
+
+// Reset is an operator's way to let a job run again. It ends the current period, cancels ticks that are far ahead of the
+// nodes' clocks, and lets the next run choose the time zone. token must hold the lock.
+func (j *Job) Reset(ctx context.Context, token string) (cleared Cleared, err error) {
 	if err := j.refresh(ctx); err != nil {
-		return false, false, err
+		return cleared, err
 	}
 
 	for _, p := range j.periods() {
@@ -407,20 +416,27 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 			j.runs = append(j.runs, p.run)
 		}
 		p.run.Reset = true
-		period = true
+		cleared.Period = true
 	}
 
 	for _, r := range j.runs {
 		if r.Tick != 0 && !r.isCancelled() && j.ahead(r.Tick) > MaxTickAhead {
 			r.Misdated = true
-			tick = true
+			cleared.Tick = true
+		}
+		if r.bindsZone() {
+			r.ZoneReset = true
+			cleared.Zone = true
 		}
 	}
 
-	if period || tick {
-		err = j.save(ctx, token)
+	if cleared == (Cleared{}) {
+		return cleared, nil
 	}
-	return period && err == nil, tick && err == nil, err
+	if err := j.save(ctx, token); err != nil {
+		return Cleared{}, err
+	}
+	return cleared, nil
 }
 
 // Scheduled is what an integration for a scheduler asks of an acquire.

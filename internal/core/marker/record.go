@@ -15,14 +15,20 @@ var recordScript = scripts.Load("record")
 // RecordKeys are the keys of a lock and of its records.
 type RecordKeys struct {
 	Lock, Marker string
-	History      string // "" unless the lock is a job's
+
+	// These are "" unless the lock is a job's.
+	History, MarkerCopy, Index string
 }
 
-// KeysOf returns the RecordKeys of the lock at key. Only a job has a historyPrefix.
-func KeysOf(key, markerPrefix, historyPrefix string) RecordKeys {
+// KeysOf returns the RecordKeys of a lock. prefix is that of the clients, and markerPrefix the kind of record: those of
+// a job have [backend.RunPrefix].
+func KeysOf(prefix, name, markerPrefix string) RecordKeys {
+	key := prefix + name
 	keys := RecordKeys{Lock: key, Marker: markerPrefix + key}
-	if historyPrefix != "" {
-		keys.History = historyPrefix + key
+	if markerPrefix == backend.RunPrefix {
+		keys.History = backend.HistoryPrefix + key
+		keys.MarkerCopy = backend.RunCopyPrefix + key
+		keys.Index = backend.JobsPrefix + prefix
 	}
 	return keys
 }
@@ -55,7 +61,7 @@ func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call 
 	// With Checked, the answer of a node that may not vote has an error beside its records.
 	e := backend.Evaluation{Script: recordScript, Keys: []string{k.Lock, k.Marker}, Checked: true, Outcome: recordOutcome}
 	if k.History != "" {
-		e.Keys = append(e.Keys, k.History)
+		e.Keys = append(e.Keys, k.History, k.MarkerCopy, k.Index)
 	}
 	if w != nil {
 		e.Args = append([]string{token, w.Marker, backend.Millis(w.MarkerTTL), w.History, backend.Millis(w.HistoryTTL)}, w.Seen...)

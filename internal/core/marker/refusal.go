@@ -18,6 +18,7 @@ type Refusal struct {
 	Run         Run
 	ByTick      bool          // Run has the caller's tick or a later one; if false, Run's period refuses the caller
 	Left        time.Duration // the remainder of the period; 0 with ByTick, or if it ended while the caller waited
+	IsEarly     bool          // the caller is the start after Run's, and may run when Left is over
 	OffSchedule bool          // Run seems to belong to an earlier scheduled time than the caller
 
 	midPeriod bool // the caller came too late for Run's scheduled time, and too early for the next
@@ -47,7 +48,8 @@ func (j *Job) refusal(own string) *Refusal {
 			off := j.isOffSchedule(p.run, age)
 
 			// Within the first tenth of the period, the caller counts as one of the hosts that started with the run.
-			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
+			midPeriod := !off && age >= j.want.Period/10
+			return &Refusal{Run: j.resolve(p.run, own), Left: left, IsEarly: j.isNextStart(p.run, age), OffSchedule: off && !p.run.Polled, midPeriod: midPeriod}
 		}
 	}
 
@@ -59,20 +61,20 @@ func (j *Job) refusal(own string) *Refusal {
 	return nil
 }
 
-// hasWaitedPastPeriod reports whether the caller arrived before the end of r's period, and has waited since: for the
-// outcome of a run with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller,
-// which would otherwise run the job a second time.
+// hasWaitedPastPeriod reports whether the caller arrived in r's period, and has waited since: for the outcome of a run
+// with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller, which would
+// otherwise run the job a second time.
 func (j *Job) hasWaitedPastPeriod(r *Run) bool {
 	if r == j.run || !r.counts() || r.Reset || slices.Contains(j.endedBefore, r.ID) {
 		return false
 	}
 
-	periodEnd := r.At + min(r.Period, j.want.Period.Milliseconds())
+	cameInPeriod := func(arrival int64) bool { return r.Period > 0 && !j.isNextStart(r, millis(arrival-r.At)) }
 	if j.metOutage && j.isKnown() { //mutant:OutwaitedPeriod false
 		// The first read may have failed in the outage, so the arrival is computed back from the nodes' present time.
-		return r.Period > 0 && j.now()-j.since(j.calledAt).Milliseconds() < periodEnd
+		return cameInPeriod(j.now() - j.since(j.calledAt).Milliseconds())
 	}
-	return r.Rerun && j.calledAtNodes > 0 && j.calledAtNodes < periodEnd
+	return r.Rerun && j.calledAtNodes > 0 && cameInPeriod(j.calledAtNodes)
 }
 
 // ageOf returns how long ago the run of p began. Data of 0.2 does not record the length of a period, so
@@ -88,9 +90,8 @@ func (j *Job) ageOf(p period) time.Duration {
 }
 
 // isOffSchedule reports whether r, which has the given age, seems to belong to an earlier scheduled time than the caller.
-// It assumes that the period is half the interval between scheduled starts, and that the hosts start close together. So
-// r is earlier if half its period has passed, or if the caller comes one interval after the run before r, and r came
-// clearly sooner. The result only affects what is reported: the caller is refused either way.
+// It assumes that the hosts start close together. So r is earlier if half its period has passed, or if the caller comes
+// one or two periods after the run before r, and r came clearly sooner. The result only affects what is reported.
 func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	period := j.want.Period
 	if age > period/2 {
@@ -107,9 +108,8 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 		return false
 	}
 
-	interval := 2 * period
 	sinceRunBefore := millis(r.At-before.At) + age
-	return (sinceRunBefore - interval).Abs() < period/20
+	return min((sinceRunBefore-period).Abs(), (sinceRunBefore-2*period).Abs()) < period/20
 }
 
 // MaxTickAhead is how far a tick may be ahead of the nodes' clocks. Without a limit, a host whose clock is fast would

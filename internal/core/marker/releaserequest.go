@@ -17,7 +17,7 @@ type ReleaseRequest struct{ site }
 
 // NewReleaseRequest returns a ReleaseRequest for the named lock.
 func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
-	return &ReleaseRequest{newSite(set, backend.AskPrefix, "", name, bucket)}
+	return &ReleaseRequest{newSite(set, backend.AskPrefix, name, bucket)}
 }
 
 // IsFor reports whether any node that answered has a request for the holder of token.

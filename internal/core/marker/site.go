@@ -27,9 +27,9 @@ type site struct {
 	refusedAll []bool // by node: it has answered every write of the caller with an error; nil before the first write
 }
 
-// newSite returns the site of a marker and, unless historyPrefix is "", of a history.
-func newSite(set *nodeset.Set, markerPrefix, historyPrefix, name, bucket string) site {
-	keys := KeysOf(set.Prefix+name, markerPrefix, historyPrefix)
+// newSite returns the site of a lock's records of the kind markerPrefix.
+func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
+	keys := KeysOf(set.Prefix, name, markerPrefix)
 	return site{set: set, name: name, keys: keys, read: keys.Call(set.RoutingKey(name, bucket), "", nil)}
 }
 

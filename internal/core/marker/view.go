@@ -28,7 +28,7 @@ type view struct {
 }
 
 func newView(set *nodeset.Set, name, bucket string) view {
-	return view{site: newSite(set, backend.RunPrefix, backend.HistoryPrefix, name, bucket)}
+	return view{site: newSite(set, backend.RunPrefix, name, bucket)}
 }
 
 // exchange sends c as callNodes does, and merges the answers into v.

@@ -82,7 +82,7 @@ func TestDifferentialRecords(t *testing.T) {
 	codes := make(map[backend.Code]bool)
 
 	for range 600 {
-		keys := marker.KeysOf("lock:x", backend.RunPrefix, maybe(backend.HistoryPrefix))
+		keys := marker.KeysOf("lock:", "x", []string{backend.CrashPrefix, backend.RunPrefix, backend.RunPrefix}[w.rnd.IntN(3)])
 		var write *marker.RecordWrite
 		if w.rnd.IntN(4) > 0 {
 			write = &marker.RecordWrite{Marker: maybe(w.pick("run by host ", 3)), MarkerTTL: w.ttl(), Seen: []string{w.pick("run by host ", 3), w.pick("stamp", 3), w.pick("stamp", 3)}}

@@ -1,9 +1,9 @@
 // Package scripts has the Lua scripts that run on the nodes, real and in-memory ones alike.
 //
 // Each file of this directory is a script, and needs no entry in any list. Its header gives its KEYS, its ARGV and its
-// reply. It names every key in KEYS, so that a Cluster can tag them. A line "-- include lib/queue.lua" stands for that
-// file. Defining the included functions slows a release by a tenth or more, so that line comes after the point where
-// the usual call returns.
+// reply. It names every key in KEYS, so that a Cluster can tag them; only lib/lasting.lua finds keys in an index. A line
+// "-- include lib/queue.lua" stands for that file. Defining the included functions slows a release by a tenth or more,
+// so that line comes after the point where the usual call returns.
 //
 // In cache mode a server may evict keys, so a sorted set without a TTL, the ledger, has a copy of them. lib/ledger.lua
 // runs around every script that has a lock, a counter or a record among its KEYS, so no script needs to know of

@@ -2,7 +2,7 @@
 -- history. With arguments, also replace both, but only if the caller holds the lock and has seen the current values. So
 -- a late holder changes nothing.
 -- Only an undo, whose token follows 'undo ', may come after its lock has gone, if the values still name that token.
--- KEYS: lock, marker [, history]
+-- KEYS: lock, marker [, history, the marker's copy, index]; the history and the copy are lasting keys (lasting.lua)
 -- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = delete), its ttl ms, new history
 --       ('' = unchanged), its ttl ms, then every marker and history stamp (first word) that was seen
 -- reply: {1 written, 0 only read or not the holder, 2 a current value was not seen; TIME µs; then the values before the
@@ -11,10 +11,22 @@ local holder = redis.pcall('GET', KEYS[1])
 if type(holder) ~= 'string' then
   holder = holder and '(readers)' or '' -- a key of another type
 end
-local marker = redis.call('GET', KEYS[2]) or ''
-local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
 local t = redis.call('TIME')
-local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
+local now, copy, index = t[1] * 1000 + math.floor(t[2] / 1000), KEYS[4], KEYS[5]
+-- include lib/lasting.lua
+if index then
+  pcall(sweep) -- a read must work on a server that refuses writes
+end
+
+-- The marker expires with its period, which is how clients of 0.8 read it. Its copy stands in after an eviction.
+local marker, left = redis.call('GET', KEYS[2]) or '', redis.call('PTTL', KEYS[2])
+local copied = marker == '' and copy and redis.call('GET', copy) --mutant:MarkerEvicted false
+local copy_left = copied and (redis.call('ZSCORE', index, copy) or 0) - now
+if copied and copy_left > 0 then
+  marker, left = copied, copy_left
+end
+local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
+local reply = {0, t[1] * 1000000 + t[2], holder, marker, left, history}
 
 -- A holder that has lost its lock must not overwrite its successor's records. An undo takes back a run or a crash
 -- marker. It may arrive after the lock has expired, and a record that stayed would skip a run or start a pause.
@@ -38,14 +50,17 @@ if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then --mutant:U
 end
 
 if ARGV[4] ~= '' then
-  redis.call('SET', KEYS[3], ARGV[4], 'PX', ARGV[5])
+  keep(KEYS[3], ARGV[4], ARGV[5])
 end
 if ARGV[2] == '' then
   -- include lib/delete.lua
-  delete(KEYS[2])
+  delete(KEYS[2], copy or KEYS[2])
 elseif marker ~= ARGV[2] then
   -- An unchanged marker keeps its TTL, so a repeated write does not lengthen a period.
   redis.call('SET', KEYS[2], ARGV[2], 'PX', ARGV[3])
+  if copy then
+    keep(copy, ARGV[2], ARGV[3])
+  end
 end
 reply[1] = 1
 return reply

@@ -194,6 +194,8 @@ func (j *jobs) loseMemory(tick int) {
 		}
 		return
 	}
+	j.evictRunRecords()
+
 	i := j.rand.IntN(3)
 	now := j.nodes[i].Snapshot()
 	old, event := j.snapshots[i], "node restarts from a snapshot"
@@ -208,8 +210,19 @@ func (j *jobs) loseMemory(tick int) {
 	j.snapshots[i] = &now
 }
 
+// evictRunRecords takes from all nodes the keys of run records that a volatile-* policy may evict.
+func (j *jobs) evictRunRecords() {
+	for _, n := range j.nodes {
+		for _, prefix := range []string{backend.HistoryPrefix, backend.RunPrefix, backend.RunCopyPrefix} {
+			if _, ttl, _ := n.Get(prefix + key); ttl > 0 {
+				n.Delete(prefix + key)
+			}
+		}
+	}
+}
+
 func records(n *memnode.Node) (values []string) {
-	for _, prefix := range []string{backend.HistoryPrefix, backend.RunPrefix, backend.CrashPrefix} {
+	for _, prefix := range []string{backend.HistoryPrefix, backend.RunCopyPrefix, backend.CrashPrefix} {
 		value, _, _ := n.Get(prefix + key)
 		values = append(values, value)
 	}

@@ -25,9 +25,9 @@ const (
 
 // kind describes one kind of record, and holds the locations of the records found, by lock name.
 type kind struct {
-	markerPrefix, historyPrefix string // prepended to a lock's key; only jobs have a historyPrefix
-	batchSize                   int
-	names                       map[string]*locations
+	markerPrefix string // prepended to a lock's key
+	batchSize    int
+	names        map[string]*locations
 }
 
 // locations lists the sites that have a record of one lock.
@@ -57,9 +57,9 @@ type inventory struct {
 func newInventory(set *nodeset.Set, hellos map[site]*backend.Reply, maxTTL time.Duration) *inventory {
 	return &inventory{
 		set: set, hellos: hellos, maxTTL: maxTTL, tickets: make(map[ticket][]site),
-		counters: &kind{backend.FencePrefix, "", keyBatchSize, make(map[string]*locations)},
-		jobs:     &kind{backend.RunPrefix, backend.HistoryPrefix, jobBatchSize, make(map[string]*locations)},
-		crashes:  &kind{backend.CrashPrefix, "", keyBatchSize, make(map[string]*locations)},
+		counters: &kind{backend.FencePrefix, keyBatchSize, make(map[string]*locations)},
+		jobs:     &kind{backend.RunPrefix, jobBatchSize, make(map[string]*locations)},
+		crashes:  &kind{backend.CrashPrefix, keyBatchSize, make(map[string]*locations)},
 	}
 }
 

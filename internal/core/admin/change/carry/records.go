@@ -53,8 +53,8 @@ func (r *record) writesOf(w marker.RecordWrite, needs func(*marker.Recorded) boo
 }
 
 // call returns the call that reads the record of a lock, and also writes w if w is not nil.
-func (k *kind) call(key string, w *marker.RecordWrite) backend.Call {
-	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w) // routed by the lock's key; without a token the write needs no lock
+func (k *kind) call(prefix, name string, w *marker.RecordWrite) backend.Call {
+	return marker.KeysOf(prefix, name, k.markerPrefix).Call("", "", w) // routed by the lock's key; without a token the write needs no lock
 }
 
 // read calls each for every record of kind k, and stops at the first error.
@@ -77,7 +77,7 @@ func (mv *move) read(ctx context.Context, k *kind, each func(*record) error) err
 func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*record, error) {
 	records := make([]*record, len(names))
 	var sites []site
-	var keys []string
+	var nameAt []string // parallel to sites
 	for i, name := range names {
 		r := &record{name: name}
 		s := k.names[name]
@@ -87,10 +87,10 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 
 		records[i] = r
 		sites = append(sites, r.asked...)
-		keys = append(keys, slices.Repeat([]string{mv.To.Prefix + name}, len(r.asked))...)
+		nameAt = append(nameAt, slices.Repeat([]string{name}, len(r.asked))...)
 	}
 
-	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(keys[i], nil) })
+	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix, nameAt[i], nil) })
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +196,7 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 	for _, w := range writes {
 		sites = append(sites, w.at)
 	}
-	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix+writes[i].name, writes[i].RecordWrite) })
+	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix, writes[i].name, writes[i].RecordWrite) })
 	for i, r := range replies {
 		if r.Code == backend.OK {
 			continue
