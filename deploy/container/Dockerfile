@@ -12,6 +12,5 @@ COPY scheduler.sh /usr/local/bin/scheduler
 # docker stop sends TERM, and KILL after 10 s: if the program needs longer, use -t, or
 # stop_grace_period in a compose file. After KILL the lock is free only when its TTL expires.
 STOPSIGNAL SIGTERM
-# If the program stops or reloads its own workers, as Celery and gunicorn do, add "--signal-command-only" after "elect".
 ENTRYPOINT ["redlock", "elect", "scheduler", "--"]
 CMD ["scheduler"]

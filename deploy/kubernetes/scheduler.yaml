@@ -13,7 +13,6 @@ spec:
       labels: {app: scheduler}
     spec:
       # redlock forwards TERM to the program, and releases the lock when the program has exited.
-      # A program that stops its own workers needs --signal-command-only: see the image's Dockerfile.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534}
       # A standby on the leader's host would die with it.

@@ -89,6 +89,9 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	switch {
 	case flag.IsBool():
 		flags.BoolP(flag.Name, short, false, text)
+		if flag.Tag.Negatable != "" {
+			flags.Bool("no-"+flag.Name, false, "The opposite of --"+flag.Name)
+		}
 	case flag.IsCumulative():
 		flags.StringArrayP(flag.Name, short, nil, text) // cobra offers an array flag again after its first use
 	default:

@@ -35,6 +35,7 @@ func TestCompletionCandidates(t *testing.T) {
 		"inspect job ":          noFiles,
 		"run ":                  noFiles,
 		"run -q --onc":          "--once-per " + noFiles,
+		"elect --no-":           "--no-signal-command-only " + noFiles,
 		"run job ":              "-- " + noFiles,
 		"run job -- ":           files,
 		"elect job -- echo --t": files,

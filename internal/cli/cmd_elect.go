@@ -20,7 +20,7 @@ type electCmd struct {
 	MaxTerm     duration  `help:"Stop the command after this time, and campaign again." default:"0s" placeholder:"D" name:"max-term"`
 	Label       string    `help:"The text that identifies this leader in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 	StopTimeout *duration `help:"How long processes left behind by the command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
-	CommandOnly bool      `help:"Forward signals to the command alone, and not to its children: for a program that stops or reloads its own workers, such as Celery or gunicorn. A lost lease still stops every process." name:"signal-command-only"`
+	CommandOnly bool      `help:"Forward signals to the command alone, which is the default. With --no-signal-command-only its descendants get them too. Either way Ctrl-C reaches its whole process group, and a lost lease stops every process." default:"true" negatable:"" name:"signal-command-only"`
 
 	ExitLost   int `help:"Exit code when the command has exited by itself, but the lease turns out to be lost. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig int `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`

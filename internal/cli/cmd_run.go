@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -31,7 +32,7 @@ type runCmd struct {
 	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: for --quorum-wait if that is above 0s, and with --schedule until the next tick at most." placeholder:"D" name:"holder-wait"`
 	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so they do not keep out a run of NAME without this flag." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
-	MaxHold     duration  `help:"Stop the command after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
+	MaxHold     duration  `help:"Stop the command and its descendants after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. For that, give -n and --quorum-wait 0s, since a host that waits may repeat the job. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
 	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. Give the zone in which your scheduler counts. All hosts must agree on it: a host with another zone is refused. By default $CRON_TZ, or else $TZ, or else the host's zone." placeholder:"ZONE" name:"time-zone"`
@@ -39,9 +40,9 @@ type runCmd struct {
 	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that starts or is waiting runs the command again."`
 	CrashPause  duration  `help:"If the holder crashes, grant the lock to nobody for this long, since work that it started elsewhere may continue. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
 	Fair        bool      `help:"Grant the lock in FIFO order among all hosts that use --fair."`
-	All         bool      `help:"Hold the lock until all processes that the command started have exited, too."`
+	All         bool      `help:"Hold the lock for daemons too. By default it is held until the command's descendants have exited, except those in a session of their own, as after setsid."`
 	StopTimeout *duration `help:"How long processes left behind by a stopped command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. By default 30s, or no limit with --all." placeholder:"D" name:"stop-timeout"`
-	CommandOnly bool      `help:"Forward signals to the command alone, and not to its children: for a program that stops or reloads its own workers, such as Celery or gunicorn. A lost lease still stops every process." name:"signal-command-only"`
+	CommandOnly bool      `help:"Forward signals to the command alone, which is the default. With --no-signal-command-only its descendants get them too. Either way Ctrl-C reaches its whole process group, and a lost lease stops every process." default:"true" negatable:"" name:"signal-command-only"`
 	Verbose     bool      `help:"Log when the lock is acquired and released." short:"v"`
 	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run. A start that is dropped because of a wrong time zone is still reported." short:"q"`
 	Shared      bool      `help:"Acquire a read lock, shared with other runs that use --shared. A run without this flag is exclusive. A read lock has no label, and REDLOCK_FENCE is empty."`
@@ -181,7 +182,7 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	if err != nil && failureOf(err).Status == exitHeld {
 		c.wrongZoneNote = c.explainZone(a, l, begin, err)
 	} else {
-		log.flush()
+		defer log.flush()
 	}
 	if err != nil {
 		return c.exitWith(a, err)
@@ -197,7 +198,12 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
 	}
-	return c.finish(a, lease, end, shutDown)
+
+	result := c.finish(a, lease, end, shutDown)
+	if errors.Is(result, exitError(exitOK)) {
+		log.dropOvercome()
+	}
+	return result
 }
 
 // supervisedNodes returns the nodes of run and elect. A signal ends the wait for a file as it ends the wait for the lock.
@@ -313,7 +319,7 @@ func (c *runCmd) isSilent() bool { return c.Quiet || c.ExitHeld == exitOK }
 func (c *runCmd) shouldDeferLog() bool {
 	endsAtNextTick := c.HolderWait != nil && c.schedule != nil
 	hasLimit := endsAtNextTick || !c.outlastsAnyOutage()
-	return c.ExitHeld == exitOK && hasLimit
+	return c.isSilent() && hasLimit
 }
 
 // label returns --label, or else the default label with user, host, process, time and command.
@@ -347,7 +353,7 @@ func (c *runCmd) commandFor(a *app, lease *redlock.Lease) supervise.Command {
 	return supervise.Command{
 		Argv: a.command, Env: append(c.childEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
-		Lease: lease, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
+		Lease: lease, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet, Nested: a.isNested(),
 	}
 }
 
@@ -357,9 +363,9 @@ const stopTimeout = 30 * time.Second
 // rules returns the flags' rules for ending the job.
 func (c *runCmd) rules() supervise.Rules {
 	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout, CommandOnly: c.CommandOnly}
-	// With --all the remaining processes are part of the work. Like the command, they may take any time to stop.
+	// With --all even daemons are part of the work. Like the command, all processes may take any time to stop.
 	if c.All {
-		r.Rest = supervise.AwaitRest
+		r.Rest = supervise.AwaitAll
 		r.StopTimeout = 0
 	}
 
@@ -434,7 +440,7 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, shutDo
 	// A loss replaces the command's exit code. A release that merely failed gets only a notice.
 	switch {
 	case lost != nil:
-		return c.exitWith(a, lost)
+		return c.exitWith(a, explainStop(lost, end))
 	case outlastedMaxHold:
 	case wasHeld && c.exitWaits.hasCutShort(err):
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL: a signal has ended the wait for the servers")
@@ -447,12 +453,16 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, shutDo
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
 
-	// flock(1) would keep the lock for background processes, so users may expect that here.
-	if end.Background != "" && !c.Quiet {
-		fmt.Fprintf(a.stderr, "redlock: notice: the command has exited, but left processes running in the background without the lock: %s; "+
-			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
-	}
 	return a.exitAs(end)
+}
+
+// explainStop adds to the loss of a lease what it has meant for the command.
+func explainStop(lost error, end *supervise.End) error {
+	// Without a Why, lossOf has said it already. And a process that could not be killed has a warning of its own.
+	if end.Why == nil || end.Unkillable != "" {
+		return lost
+	}
+	return &rewordedError{"the command was stopped: " + strings.TrimPrefix(lost.Error(), "redlock: "), lost}
 }
 
 // hasExpired reports whether err is the loss of a lease that lasted to the end of its validity. A lease that was broken or

@@ -16,8 +16,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests check --signal-command-only beyond the table of signals: with a real server, and for the processes that a
-// command does not look after.
+// These tests check that signals go to the command alone, beyond the table of signals: with a real server, and for the
+// processes that a command does not look after.
 
 // slowApp is a WSGI application whose request for /NAME creates the file NAME.began, and lasts until NAME.end exists.
 const slowApp = `
@@ -32,7 +32,7 @@ def app(environ, start):
     return [b"finished"]
 `
 
-// Without the flag, gunicorn's worker dies of the HUP in the middle of its request.
+// A worker of gunicorn that got the HUP would die in the middle of its request. The socket is passed as systemd does it.
 func TestCommandOnly_GunicornFinishesItsRequestsAcrossAReloadAndAStop(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -48,7 +48,8 @@ func TestCommandOnly_GunicornFinishesItsRequestsAcrossAReloadAndAStop(t *testing
 	require.NoError(t, err)
 	defer socket.Close()
 
-	cmd := process(t, f.env, "elect", commandOnlyFlag, "web", "--", testmain.NeedProgram(t, "gunicorn"), "--bind", "fd://3", "--timeout", "0", "slow:app")
+	cmd := process(t, f.env, "elect", "web", "--", testmain.NeedProgram(t, "gunicorn"), "--bind", "unix:unused", "--timeout", "0", "slow:app")
+	cmd.Path = asMainProcess(t)
 	cmd.Dir = dir
 	cmd.ExtraFiles = []*os.File{socket}
 	var log func() string
@@ -119,7 +120,7 @@ func TestCommandOnly_StopsWhatTheCommandLeavesBehind(t *testing.T) {
 			t.Parallel()
 			file, log := streamFile(t)
 			worker := script(t, "exec >>"+file.Name()+"; trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; for _ in {1..6000}; do sleep 0.01; done")
-			cmd := process(t, f.env, "run", commandOnlyFlag, name, "--", script(t, c.prefix+" "+worker+" & exec sleep 100"))
+			cmd := process(t, f.env, "run", name, "--", script(t, c.prefix+" "+worker+" & exec sleep 100"))
 			c.launch(t, cmd)
 			require.Eventually(t, func() bool { return log() == "ready\n" }, waitFor, tick)
 
@@ -139,7 +140,7 @@ func TestCommandOnly_ALostLeaseStopsEveryProcess(t *testing.T) {
 	// The command ignores TERM, and passes nothing on to its worker.
 	worker := script(t, "trap 'echo told; exit' TERM; echo $$; while :; do sleep 0.01; done")
 	command := script(t, "setsid "+worker+" & trap '' TERM; wait")
-	pid, out, errs := runAndBreakLease(t, f, process(t, f.env, "run", commandOnlyFlag, "--grace", "1500ms", "job", "--", command))
+	pid, out, errs := runAndBreakLease(t, f, process(t, f.env, "run", "--grace", "1500ms", "job", "--", command))
 	require.Equal(t, "told\n", out, errs)
 	require.True(t, hasExited(pid))
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // While nodes do not vote, only a host that ran the job or failed prints anything for cron to mail.
@@ -31,12 +33,13 @@ func TestRun_PrintsNoOutageWarningIfTheJobIsSkipped(t *testing.T) {
 	require.Contains(t, failed.err, outageWarnings[1])
 }
 
-// run defers its log only if its wait is bounded and --exit-held is 0. The deferred log holds back warnings of an outage
+// run defers its log only if its wait is bounded and a skip is silent. The deferred log holds back warnings of an outage
 // until flush, and prints other warnings at once.
 func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.False(t, (&runCmd{}).shouldDeferLog(), "it may wait for ever")
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).shouldDeferLog(), "it speaks anyway")
 	require.False(t, (&runCmd{HolderWait: new(duration)}).shouldDeferLog(), "it outlasts any outage")
+	require.True(t, (&runCmd{ExitHeld: exitHeld, Quiet: true, Wait: new(duration)}).shouldDeferLog())
 	require.True(t, (&runCmd{HolderWait: new(duration), hasQuorumWait: true}).shouldDeferLog())
 	require.True(t, (&runCmd{HolderWait: new(duration), schedule: struct{ redlock.Schedule }{}}).shouldDeferLog())
 	var out strings.Builder
@@ -65,4 +68,36 @@ func TestDeferredLogDefersANodesOutageDataLossAndRecovery(t *testing.T) {
 		n.ReportVote(name)
 	}
 	require.Empty(t, out.String())
+}
+
+func TestDeferredLog_KeepsAfterASuccessOnlyWhatNeedsAnOperator(t *testing.T) {
+	var out strings.Builder
+	h := &deferredLog{w: &out}
+	log := events.NewLog(logTo(h), clock.System())
+	log.ForNode("down").ReportNoVote("down", io.EOF)
+	back := log.ForNode("back")
+	back.ReportNoVote("back", io.EOF)
+	back.ReportVote("back")
+	unguarded := node.Config{Name: "unguarded", Deployment: &node.Deployment{Settings: seal.Settings{Mode: seal.BestEffort}}}
+	log.ForNode(unguarded.Name).ReportLoss(unguarded, node.Event{Loss: "a restart"})
+
+	h.dropOvercome()
+	h.flush()
+
+	require.Regexp(t, `^.*does not vote" node=down .*\n.*node=unguarded .*\n$`, out.String())
+}
+
+func TestRun_MentionsAQuarantineThatItWaitedOutOnlyIfTheJobFails(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+	afterRestart := func(line string) said {
+		for _, s := range f.servers {
+			require.NoError(t, s.Restart(t.Context(), true))
+		}
+		return f.job(t, line, "--wait", "1m", "--exit-held", "0")
+	}
+
+	require.Equal(t, said{}, afterRestart("sleep 0.5"))
+	require.Contains(t, afterRestart("false").err, "quarantine")
 }

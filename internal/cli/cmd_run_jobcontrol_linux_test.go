@@ -277,6 +277,44 @@ func TestTerminalInAPipe(t *testing.T) {
 	c.sees("> ")
 }
 
+// In a pipeline the terminal signals redlock instead of the command. bash outlasts Ctrl-C unless its child gets it too.
+func TestTerminal_CtrlCInAPipeReachesTheCommandsGroup(t *testing.T) {
+	t.Parallel()
+	c := newShell(t, longFleet(t))
+	job := script(t, "sh -c 'echo ready >&2; exec sleep 100'; echo went on >&2")
+
+	for _, line := range []string{
+		"echo | $redlock run job -- " + job,
+		"echo | $redlock run job -- $redlock run nested -- " + job,
+	} {
+		c.types(line + "\n")
+		c.sees("ready")
+		c.types(ctrlC)
+		require.NotContains(t, c.sees("> "), "went on", line)
+	}
+
+	// The calling script dies at once, so the shell may have the terminal again before redlock sees the signal.
+	c.types("sh " + script(t, "echo | $redlock run job -- "+job) + "\n")
+	c.sees("ready")
+	c.types(ctrlC)
+	c.sees("> ")
+	c.types("$redlock run job -- echo fr''ee\n")
+	c.sees("free")
+}
+
+func TestTerminal_CtrlCStopsWhatTheCommandHasLeft(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	c := newShell(t, longFleet(t))
+	c.types("$redlock run job -- sh -c 'sleep 100 &'\n")
+	c.sees("start it with setsid")
+
+	c.types(ctrlC)
+	c.sees("> ")
+	c.types("echo status-$?\n")
+	c.sees("status-130")
+}
+
 // A suspended redlock does not renew its lease, so no process of its command may keep running.
 func TestRun_CommandDoesNotOutliveTheLeaseOfASuspendedRedlock(t *testing.T) {
 	t.Parallel()
@@ -399,7 +437,7 @@ func TestRun_AStopSignalThatTheCommandHandlesLeavesNoStartingChildStopped(t *tes
 
 	for _, shell := range []string{"bash", "sh"} { // one forks, the other may vfork
 		done := filepath.Join(t.TempDir(), "done")
-		cmd := process(t, f.env, "run", shell, "--", shell, "-c", text, shell, done)
+		cmd := process(t, f.env, "run", signalAllFlag, shell, "--", shell, "-c", text, shell, done)
 		startAndReadPID(t, cmd)
 
 		// Only some of the signals meet a child between its fork and its exec.
@@ -420,7 +458,7 @@ func TestRun_AWorkerThatSuspendsItselfOnAStopSignalIsNotResumed(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	worker := "trap 'kill -STOP $BASHPID' TTIN; sleep 1.1; echo $BASHPID; while :; do sleep 0.01; done"
-	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap : TTIN; ("+worker+") & while :; do sleep 0.01; done"))
+	cmd := process(t, longFleet(t).env, "run", signalAllFlag, "job", "--", script(t, "trap : TTIN; ("+worker+") & while :; do sleep 0.01; done"))
 	pid, _ := startAndReadPID(t, cmd)
 
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTTIN))
@@ -433,7 +471,7 @@ func TestRun_AStartingChildStaysSuspendedWithItsCommand(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	worker := "trap : TSTP; echo $BASHPID; while :; do sleep 0.01; done"
-	cmd := process(t, longFleet(t).env, "run", "job", "--", script(t, "trap 'trap - TSTP; kill -TSTP $$' TSTP; ("+worker+") & while :; do wait; done"))
+	cmd := process(t, longFleet(t).env, "run", signalAllFlag, "job", "--", script(t, "trap 'trap - TSTP; kill -TSTP $$' TSTP; ("+worker+") & while :; do wait; done"))
 	pid, _ := startAndReadPID(t, cmd)
 
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTSTP))

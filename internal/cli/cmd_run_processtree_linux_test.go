@@ -312,13 +312,17 @@ func TestRun_ALostLeaseEndsAProcessHiddenByHidepid(t *testing.T) {
 	}
 }
 
-// The command exits with 0 and leaves a background process. With --all that process is part of the work, so the run
-// fails if TERM stops it.
-func TestRunAll_FailsIfLeftoverProcessesAreStopped(t *testing.T) {
+// The command exits with 0 and leaves a background process. That process is part of the work, so the run fails if TERM
+// stops it.
+func TestRun_FailsIfLeftoverProcessesAreStopped(t *testing.T) {
 	t.Parallel()
-	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))
-	startAndReadPID(t, cmd)
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	_ = cmd.Wait()
-	require.Equal(t, 143, cmd.ProcessState.ExitCode())
+	f := longFleet(t)
+	for _, all := range []string{"--all=false", "--all"} {
+		cmd := process(t, f.env, "run", all, "--once-per", "1h", "--rerun", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))
+		startAndReadPID(t, cmd)
+		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+		_ = cmd.Wait()
+		require.Equal(t, 143, cmd.ProcessState.ExitCode(), all)
+		require.Equal(t, "failed (signal 15 (terminated))", f.history(t)[0].result(), all)
+	}
 }

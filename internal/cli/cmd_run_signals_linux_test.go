@@ -19,7 +19,7 @@ import (
 // This file compares what a signal does to a program that runs alone, and to the same program under redlock.
 
 const (
-	commandOnlyFlag = "--signal-command-only"
+	signalAllFlag = "--no-signal-command-only"
 
 	firstRealTime = syscall.Signal(34) // the C library keeps 32 and 33 for itself
 	lastRealTime  = syscall.Signal(64)
@@ -223,7 +223,7 @@ func TestSignals_HaveTheEffectThatTheyHaveWithoutRedlock(t *testing.T) {
 				t.Parallel()
 				f := longFleet(t)
 				alone := effectsAlone(t, launch, handles)
-				for _, line := range []string{"run", "run " + commandOnlyFlag, "elect", "elect " + commandOnlyFlag} {
+				for _, line := range []string{"run", "run " + signalAllFlag, "elect", "elect " + signalAllFlag} {
 					t.Run(line, func(t *testing.T) { compareEffects(t, f, launch, strings.Fields(line), handles, alone) })
 				}
 			})
@@ -265,7 +265,7 @@ func compareEffects(t *testing.T, f *fleet, launch launcher, args []string, hand
 			}, handles)
 		}
 
-		want := underRedlock(alone[sig], sig, handles, slices.Contains(args, commandOnlyFlag))
+		want := underRedlock(alone[sig], sig, handles, !slices.Contains(args, signalAllFlag))
 		p.signal(t, sig, func(e effect) bool { return assert.ObjectsAreEqual(want, e) })
 		if want.exitCode != 0 {
 			for _, pid := range p.pids {

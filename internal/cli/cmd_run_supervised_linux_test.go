@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -158,21 +157,58 @@ func TestRun_ReportsProcessesThatItCannotKill(t *testing.T) {
 	require.Contains(t, errs, fmt.Sprintf("STILL RUNNING WITHOUT THE LOCK: sleep (pid %d, owned by root)", pid))
 }
 
-func TestRun_ReportsOrAwaitsBackgroundProcesses(t *testing.T) {
+func TestRun_HoldsTheLockForBackgroundProcesses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
-	r := run(t, f.env, "run", "job", "--", script(t, "sleep 100 >/dev/null 2>&1 &\nfor _ in $(seq 1000); do grep -qx sleep /proc/$!/comm && break; sleep 0.01; done; echo $!"))
-	require.Equal(t, 0, r.code, r.err)
-	require.Contains(t, r.err, "left processes running in the background without the lock: sleep (pid "+strings.TrimSpace(r.out)+")")
-	pid, err := strconv.Atoi(strings.TrimSpace(r.out))
-	require.NoError(t, err)
+
+	for name, line := range map[string]string{
+		"plain": "WORK &", "nohup": "nohup WORK &", "double fork": "(WORK &) &", "own group": "set -m; WORK &",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			end := filepath.Join(t.TempDir(), "end")
+			work := script(t, "echo $$; for _ in {1..600}; do [ -e "+end+" ] && break; sleep 0.1; done")
+			cmd := process(t, f.env, "run", name, "--", script(t, strings.Replace(line, "WORK", work, 1)+" exit 3"))
+			pid, errs := startAndReadPID(t, cmd)
+
+			require.Eventually(t, func() bool { return strings.Contains(errs(), "setsid") }, 2*waitFor, tick)
+			require.Contains(t, errs(), fmt.Sprintf("(pid %d)", pid))
+			require.Equal(t, exitHeld, run(t, f.env, "run", "--nonblock", name, "--", "true").code)
+
+			require.NoError(t, os.WriteFile(end, nil, 0o600))
+			_ = cmd.Wait()
+			require.Equal(t, 3, cmd.ProcessState.ExitCode())
+		})
+	}
+}
+
+// The daemon leaves the job's session only after the command has exited, and keeps the standard output.
+func TestRun_HoldsTheLockForADaemonOnlyWithAll(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+
+	cmd := process(t, f.env, "run", "job", "--", script(t, "(echo $BASHPID; sleep 0.3; exec setsid sleep 100) &"))
+	pid, _ := startAndReadPID(t, cmd)
+	require.NoError(t, cmd.Wait())
+	require.False(t, hasExited(pid))
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 
 	mark := filepath.Join(t.TempDir(), "mark")
-	r = run(t, f.env, "run", "--all", "job", "--", script(t, "(sleep 0.2; touch "+mark+") >/dev/null 2>&1 & exit 3"))
+	r := run(t, f.env, "run", "--all", "job", "--", script(t, "setsid sh -c 'sleep 0.5; touch "+mark+"' >/dev/null 2>&1 & exit 3"))
 	require.Equal(t, said{code: 3}, r)
 	require.FileExists(t, mark, "the lock was kept for it")
+}
+
+func TestRun_SaysOnceThatALostLeaseHasStoppedTheJob(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+
+	pid, _, errs := runAndBreakLease(t, f, process(t, f.env, "run", "job", "--", script(t, "sleep 100 & echo $!")))
+	require.True(t, hasExited(pid))
+	require.Equal(t, 1, strings.Count(errs, "the command was stopped"), errs)
 }
 
 // systemd sends TERM to every process of a unit. Many programs take a second TERM as an order to exit at once.

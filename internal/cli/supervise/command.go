@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -37,6 +38,10 @@ type command struct {
 	tty      int       // the controlling terminal; -1 for none
 	front    bool      // the command is the terminal's foreground
 	hadFront bool      // the command was the terminal's foreground when it exited
+
+	// The terminal may signal this process although it is not in front: Ctrl-C can end a calling script first, whose shell
+	// then takes the terminal. And an enclosing redlock passes on the signals of a terminal that it keeps.
+	mayHearTerminal bool
 }
 
 // groupOnly is the warning for a job that was stopped on a system that cannot list its process tree.
@@ -197,10 +202,16 @@ func (c *command) start() error {
 
 	// In a pipeline another process, such as less, may need the terminal. There the command gets it only on demand.
 	c.front = c.tty >= 0 && Terminal(c.Stdin) && !isPipe(c.Stdout)
+	if c.tty >= 0 {
+		c.mayHearTerminal = foreground(c.tty) || c.Nested
+	}
 
 	c.s.cmd = c
 	env := (&exec.Cmd{Env: c.Env}).Environ() // removes duplicate variables; the last one wins
-	c.send(order{Start: &launch{Rules: c.Rules, Self: c.watchdog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp()}})
+	c.send(order{Start: &launch{
+		Rules: c.Rules, Self: c.watchdog.Path, Path: c.path, Argv: c.Argv, Env: env, Front: c.front, Home: syscall.Getpgrp(),
+		PIDVariables: variablesNaming(os.Getpid(), env),
+	}})
 	return nil
 }
 
@@ -276,10 +287,11 @@ func (c *command) handleReport(r report) {
 	}
 }
 
-// send adds the lease's current state to an order, and sends it to the watchdog.
+// send adds the current state of the lease and the terminal to an order, and sends it to the watchdog.
 func (c *command) send(o order) {
 	c.until = c.Lease.Until()
 	o.Cut = c.why != nil
+	o.RelaysTerminal = c.relaysTerminal()
 	// An End of 0 has long passed, so the watchdog kills the job at once.
 	if !c.expired {
 		o.End = now() + remains(c.until)

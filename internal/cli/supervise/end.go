@@ -25,7 +25,6 @@ type Outcome struct {
 	// process for which the lock was held.
 	Finished bool
 
-	Background string // the processes that LeaveRest left running
 	Unkillable string // the processes that could not be killed
 	Elsewhere  string // the terminated programs whose work runs on another machine or in a service
 }

@@ -3,6 +3,7 @@
 package supervise
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 type processTree interface {
 	signal(sig syscall.Signal)
 	signalCommand(sig syscall.Signal)
+	interrupt(sig syscall.Signal)
 	suspend(sig syscall.Signal)
 	terminate(sig syscall.Signal, r reach)
 	assume(sig syscall.Signal)
@@ -36,12 +38,17 @@ type guard struct {
 	deadline deadline
 	relay    relay
 
+	relaysTerminal bool // the supervisor gets the terminal's signals in the job's place
+
 	stopping    bool           // the job was asked to terminate, so the lock is kept until all of it has exited
 	askedBy     syscall.Signal // the last signal that may have asked the job to terminate
 	hangupUntil time.Duration  // an exit before this time is attributed to a SIGHUP
 	exited      bool           // the command has exited
 	exitedAt    time.Duration  // when the command exited
 	fatal       syscall.Signal // the signal that killed the command, if any
+
+	isRestSignalled bool // a termination signal came while only the command's remaining processes kept the lock
+	hasNamedRest    bool // a notice has said which processes keep the lock
 
 	rest    phase         // the progress of stopping the command's remaining processes
 	restAt  time.Duration // when the remaining processes got SIGTERM
@@ -61,6 +68,10 @@ const (
 // receive records a signal that the supervisor or the watchdog received.
 func (g *guard) receive(sig syscall.Signal, by receivers) {
 	g.relay.receive(sig, by, g.now())
+	if IsTermination(sig) && g.isAwaitingRest() {
+		g.isRestSignalled = true
+	}
+
 	switch {
 	case sig == syscall.SIGHUP:
 		// SIGHUP may mean "reload", so it counts as a request to stop only if the command exits soon. That time begins
@@ -91,14 +102,12 @@ func (g *guard) step() (wait time.Duration, over bool) {
 
 	if g.exited && !g.keepsLock() {
 		g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut
-		if g.tree.running(withDaemons) {
-			g.outcome.Background = g.tree.names(withDaemons)
-		}
 
 		// The awaited processes were asked to end, so their work may be incomplete even if the command has succeeded.
 		wasAskedToEnd := g.stopping || g.now() < g.hangupUntil
-		if g.Rest == AwaitRest && wasAskedToEnd {
-			g.outcome.Status = syscall.WaitStatus(g.askedBy)
+		wereAwaited := g.Rest == AwaitAll || g.isRestSignalled
+		if wereAwaited && wasAskedToEnd {
+			g.outcome.Status = cmp.Or(g.outcome.Status, syscall.WaitStatus(g.askedBy))
 		}
 		return 0, true
 	}
@@ -106,8 +115,8 @@ func (g *guard) step() (wait time.Duration, over bool) {
 	what, wait := g.deadline.due(g.now())
 	if what != keepRunning && !g.outcome.Cut {
 		g.outcome.Cut = true
-		// A command that has exited by itself has finished, if the lock was not to be kept for its remaining processes.
-		g.outcome.Finished = g.exited && g.Rest == LeaveRest && !g.stopping
+		// A command that has exited by itself has finished, if it has left only daemons for which the lock is not kept.
+		g.outcome.Finished = g.exited && !g.stopping && !g.tree.running(g.reach())
 	}
 
 	switch what {
@@ -122,6 +131,7 @@ func (g *guard) step() (wait time.Duration, over bool) {
 		g.outcome.Killed = true
 		return 0, true
 	case keepRunning:
+		g.nameRest()
 		before := g.rest
 		after := g.stopRest()
 		if after != before {
@@ -154,16 +164,22 @@ func (g *guard) passSignals() {
 
 // forward sends the job a signal that was meant for the command.
 func (g *guard) forward(sig syscall.Signal) {
+	// A terminal signals a whole process group. A shell relies on that: after Ctrl-C it waits for its child to exit.
+	isFromTerminal := g.relaysTerminal && isTerminalSignal(sig)
+	sparesDescendants := g.CommandOnly && !g.exited
+
 	switch {
 	case isStop(sig) && g.exited:
 		// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
-	case g.CommandOnly && !g.exited:
+	case sparesDescendants && !isFromTerminal:
 		g.tree.signalCommand(sig)
+	case sparesDescendants && IsTermination(sig):
+		g.tree.interrupt(sig)
 	case isStop(sig):
 		g.tree.suspend(sig)
 	case IsTermination(sig):
-		// Daemons get the signal only with AwaitRest, where they are part of the work.
-		g.tree.terminate(sig, g.Rest == AwaitRest)
+		// Daemons get the signal only with AwaitAll, where they are part of the work.
+		g.tree.terminate(sig, g.Rest == AwaitAll)
 	default:
 		g.tree.signal(sig)
 	}
@@ -175,12 +191,27 @@ func (g *guard) keepsLock() bool {
 	if g.outcome.Cut || g.now() < g.exitedAt+linger {
 		return g.tree.running(withDaemons)
 	}
-	awaitsRest := g.stopping || g.Rest == AwaitRest
-	return awaitsRest && g.tree.running(g.reach())
+
+	// This is asked at every step, since a new daemon may leave the job's session only after the command has exited.
+	return g.tree.running(g.reach())
 }
 
 // reach returns whether daemons count among the processes that keep the lock.
-func (g *guard) reach() reach { return g.Rest != LeaveRest }
+func (g *guard) reach() reach { return g.Rest != AwaitRest }
+
+// isAwaitingRest reports whether the command has exited by itself, and the work goes on in its remaining processes.
+func (g *guard) isAwaitingRest() bool { return g.exited && !g.stopping && g.tree.running(g.reach()) }
+
+// nameRest says once which processes keep the lock, since one of them may be a server that never exits. With AwaitAll
+// the user has asked for that wait.
+func (g *guard) nameRest() {
+	isDue := g.Rest == AwaitRest && !g.outcome.Cut && g.now() >= g.exitedAt+holdBack
+	if isDue && !g.hasNamedRest && g.isAwaitingRest() {
+		g.hasNamedRest = true
+		g.say(report{Notice: "the command has exited, and the lock is kept until the processes that it started have exited too: " + g.tree.names(g.reach()) +
+			"; to run a daemon without the lock, start it with setsid"})
+	}
+}
 
 // stopRest stops the command's remaining processes: with SIGTERM, and after the stop timeout with SIGKILL. It returns
 // the phase reached.
@@ -201,9 +232,9 @@ func (g *guard) stopRest() phase {
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
 		g.rest = killed
 
-		// Killing work that was still going on is a failure. With AwaitRest, step sets the status; with StopRest it is
+		// Killing work that was still going on is a failure. With AwaitAll, step sets the status; with StopRest it is
 		// the expected end.
-		if g.Rest == LeaveRest {
+		if g.Rest == AwaitRest {
 			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
 		}
 

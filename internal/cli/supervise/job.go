@@ -55,7 +55,12 @@ func startJob(l *launch, tty int) (*job, error) {
 
 	sys := &syscall.SysProcAttr{Setpgid: true, Pgid: os.Getpid(), Foreground: l.Front && tty >= 0, Ctty: tty}
 	dieWithParent(sys)
-	pid, err := execute(l.Path, l.Argv, l.Env, sys)
+	var pid int
+	if len(l.PIDVariables) > 0 {
+		pid, err = executeThroughStarter(l, sys)
+	} else {
+		pid, err = execute(l.Path, l.Argv, l.Env, sys)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -169,15 +174,29 @@ func (j *job) signalCommand(sig syscall.Signal) {
 		return
 	}
 
-	// A worker in a session of its own would pass for a daemon once the command has exited, and run on without the lock.
+	j.claimWorkers()
+	_ = syscall.Kill(j.command, sig)
+	_ = syscall.Kill(j.command, syscall.SIGCONT)
+}
+
+// interrupt sends a termination signal to the command's process group, as a terminal does, followed by SIGCONT.
+func (j *job) interrupt(sig syscall.Signal) {
+	j.claimWorkers()
+	j.signal(sig)
+	for _, group := range j.groups() {
+		j.signalled[group] = sig
+	}
+	j.signal(syscall.SIGCONT)
+}
+
+// claimWorkers records that the command's descendants are to terminate with it. A worker in a session of its own would
+// otherwise pass for a daemon once the command has exited, and run on without the lock.
+func (j *job) claimWorkers() {
 	for _, p := range j.processes(butDaemons) {
 		if _, isKnown := j.signalled[p.group]; !isKnown {
 			j.signalled[p.group] = 0
 		}
 	}
-
-	_ = syscall.Kill(j.command, sig)
-	_ = syscall.Kill(j.command, syscall.SIGCONT)
 }
 
 // suspend sends a stop signal to the command's process group. If the command handles the signal, it may mean something

@@ -17,6 +17,8 @@ type order struct {
 	Heard   syscall.Signal // a signal that the supervisor received, to be forwarded to the job
 	Urgent  syscall.Signal // a job control signal that the supervisor received, to be forwarded immediately
 	Control syscall.Signal // the supervisor's own job control signal, to be sent to the command's process group immediately
+
+	RelaysTerminal bool // the terminal's signals reach the job only through the supervisor; set in every order
 }
 
 // launch describes the command for the watchdog to start. It is not passed on the watchdog's command line, where a
@@ -28,6 +30,8 @@ type launch struct {
 	Argv, Env []string
 	Front     bool // the command gets the terminal
 	Home      int  // the supervisor's process group, which gets the terminal back
+
+	PIDVariables []string // the variables of Env that are to hold the command's PID
 }
 
 // report is a message from the watchdog to the supervisor. The first is empty, and says that the watchdog is ready.

@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file finds and starts a program as a shell would, so that a command behaves the same under redlock run.
@@ -74,14 +76,31 @@ func ownProgram() (string, error) {
 	return find(os.Args[0])
 }
 
-// execute starts a program with this process's standard streams. A file whose format the kernel does not know is run by
-// sh, as execvp(3) and shells do.
+// execute starts a program with this process's standard streams, and the other descriptors that it has inherited.
 func execute(path string, argv, env []string, sys *syscall.SysProcAttr) (pid int, err error) {
-	const shell = "/bin/sh"
 	attr := &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: sys}
-	pid, err = syscall.ForkExec(path, argv, attr)
-	if errors.Is(err, syscall.ENOEXEC) {
-		return syscall.ForkExec(shell, append([]string{shell, path}, argv[1:]...), attr)
-	}
+	err = orByShell(path, argv, func(path string, argv []string) (err error) {
+		pid, err = syscall.ForkExec(path, argv, attr)
+		return err
+	})
 	return pid, err
+}
+
+// orByShell calls start for a program. A file whose format the kernel does not know is run by sh, as execvp(3) and shells
+// do.
+func orByShell(path string, argv []string, start func(path string, argv []string) error) error {
+	const shell = "/bin/sh"
+	err := start(path, argv)
+	if errors.Is(err, syscall.ENOEXEC) {
+		return start(shell, append([]string{shell, path}, argv[1:]...))
+	}
+	return err
+}
+
+// errnoOf returns the reason for a failed start in the form that a report can carry.
+func errnoOf(err error) syscall.Errno {
+	if errno, ok := errtype.As[syscall.Errno](err); ok {
+		return errno
+	}
+	return syscall.EINVAL
 }

@@ -28,6 +28,9 @@ func becomeSubreaper() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 // dieWithParent makes the kernel kill the command when the thread that started it exits.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
+// dieWithParentFromNow does for the calling thread what dieWithParent does for a child.
+func dieWithParentFromNow() { _ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0) }
+
 // platformSignals returns the Linux-only signals to forward. Go cannot catch SIGRTMIN, 34.
 func platformSignals() []os.Signal {
 	all := []os.Signal{syscall.SIGIO, syscall.SIGPWR}

@@ -21,6 +21,8 @@ func awaitExit(int) {}
 
 func dieWithParent(*syscall.SysProcAttr) {}
 
+func dieWithParentFromNow() {}
+
 func platformSignals() []os.Signal { return nil }
 
 // withoutSIGTTOU runs f with SIGTTOU ignored. Afterwards the signal is delivered to back again, if back is not nil.

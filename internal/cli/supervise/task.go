@@ -18,7 +18,8 @@ type Command struct {
 	TTL     time.Duration // the TTL with which to extend the lease after this process was stopped
 	Renewed chan struct{} // signalled after each renewal
 	Started func()        // called once the command runs; it must not block
-	Quiet   bool          // omit the notices about a slow stop
+	Quiet   bool          // omit the notices about processes that outlive the command
+	Nested  bool          // another redlock has started this one
 }
 
 // Rules say how a job is signalled, and how it ends.
@@ -26,7 +27,7 @@ type Rules struct {
 	Grace       time.Duration // how long before the lease expires the job gets SIGTERM
 	Rest        Rest
 	StopTimeout time.Duration // how long remaining processes have to exit before they are killed; 0 for no limit
-	CommandOnly bool          // while the command runs, it alone gets the forwarded signals
+	CommandOnly bool          // while the command runs, it alone gets the forwarded signals, except the terminal's
 }
 
 // Rest says what happens to the processes that remain when the command has exited by itself.
@@ -34,8 +35,8 @@ type Rest int
 
 // The values of Rest.
 const (
-	LeaveRest Rest = iota // they continue without the lock
-	AwaitRest             // the lock is kept until they exit
+	AwaitRest Rest = iota // the lock is kept until they exit, except for daemons
+	AwaitAll              // the lock is kept until they exit, daemons included
 	StopRest              // they are terminated, and the lock is kept until they exit
 )
 

@@ -121,6 +121,19 @@ func (c *command) hasTerminal() bool {
 	return ok && front == c.group
 }
 
+// relaysTerminal reports whether the terminal's signals come to this process instead of the command, as in a pipeline.
+func (c *command) relaysTerminal() bool {
+	if c.front {
+		return false
+	}
+	return c.mayHearTerminal || foreground(c.tty)
+}
+
+// isTerminalSignal reports whether a terminal sends s to its foreground: for Ctrl-C, Ctrl-\, Ctrl-Z or a new size.
+func isTerminalSignal(s syscall.Signal) bool {
+	return slices.Contains([]syscall.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTSTP, syscall.SIGWINCH}, s)
+}
+
 // leaveTerminal takes the terminal back after the command has exited.
 func (c *command) leaveTerminal() {
 	if c.front {

@@ -7,13 +7,12 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 const (
@@ -36,9 +35,9 @@ type watchdog struct {
 	guard           *guard
 }
 
-// Watchdog runs this process as a watchdog if args request that, and reports whether they did.
+// Watchdog runs this process as a watchdog or its starter if args request that, and reports whether they did.
 func Watchdog(args []string) bool {
-	if len(args) != 2 || args[0] != watchdogArg {
+	if len(args) != 2 || !slices.Contains([]string{watchdogArg, starterArg}, args[0]) {
 		return false
 	}
 	fd, err := strconv.Atoi(args[1])
@@ -47,6 +46,11 @@ func Watchdog(args []string) bool {
 	}
 	if _, err := unix.Getsockname(fd); err != nil { // not a socket: a user has copied the command line from ps
 		return false
+	}
+
+	if args[0] == starterArg {
+		becomeCommand(newLink[order, report](fd))
+		return true
 	}
 
 	_ = os.WriteFile("/proc/self/comm", []byte(watchdogName), 0)
@@ -90,11 +94,7 @@ func (w *watchdog) start() bool {
 		var err error
 		w.job, err = startJob(l, w.tty)
 		if err != nil {
-			errno, ok := errtype.As[syscall.Errno](err)
-			if !ok {
-				errno = syscall.EINVAL
-			}
-			w.link.send(report{Errno: errno})
+			w.link.send(report{Errno: errnoOf(err)})
 			return false
 		}
 
@@ -183,6 +183,7 @@ func (w *watchdog) watch() bool {
 func (w *watchdog) obey(o order) {
 	w.guard.deadline.end = o.End
 	w.guard.deadline.cut = w.guard.deadline.cut || o.Cut
+	w.guard.relaysTerminal = o.RelaysTerminal
 	if o.Heard != 0 {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
