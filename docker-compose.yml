@@ -83,8 +83,12 @@ x-sentinel: &sentinel |
   exec redis-server sentinel.conf --sentinel
 
 # Starts a member of the Cluster. $$0 is its port. The service cluster-form introduces it to the others.
+# Redis 8.12 needs a setting for a bus without TLS, which older servers refuse. A server that has no port complains
+# of that only if it has accepted its settings. The bus ports are not published.
 x-cluster-member: &cluster-member |
-  exec redis-server --port "$$0" --bind 0.0.0.0 --protected-mode no --save '' \
+  set -- --cluster-bus-port-protected-mode no
+  redis-server --port 0 "$$@" 2>&1 | grep -q 'not listen anywhere' || set --
+  exec redis-server --port "$$0" "$$@" --bind 0.0.0.0 --protected-mode no --save '' \
     --appendonly yes --appendfsync always --maxmemory-policy noeviction \
     --cluster-enabled yes --cluster-node-timeout 5000 --cluster-announce-ip 127.0.0.1 \
     --cluster-require-full-coverage no --repl-backlog-ttl 0 --repl-diskless-sync-delay 0

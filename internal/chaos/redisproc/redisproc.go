@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -154,6 +155,9 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	args = append(args, "--appendonly", "no")
 	if s.opt.AppendOnly {
 		args = append(args[:len(args)-1], "yes", "--appendfsync", "always") // replaces the "no"
+	}
+	if slices.Contains(s.opt.Args, "--cluster-enabled") {
+		args = append(args, OpenBusArgs(ctx, s.path)...)
 	}
 	args = append(append(args, s.opt.Args...), more...)
 	if s.opt.Sentinel != "" {

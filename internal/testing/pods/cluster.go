@@ -7,7 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const slotCount = 16384
+const (
+	slotCount      = 16384
+	clusterEnabled = "cluster-enabled yes"
+)
 
 // ClusterShape describes a Cluster.
 type ClusterShape struct {
@@ -45,7 +48,7 @@ func (n *Network) StartCluster(app string, shape ClusterShape) *Deployment {
 }
 
 func (n *Network) startMember(name string, shape ClusterShape) *Pod {
-	lines := []string{saveAtStop, syncAtOnce, "cluster-enabled yes", "cluster-node-timeout 10000", "cluster-require-full-coverage no"}
+	lines := []string{saveAtStop, syncAtOnce, clusterEnabled, "cluster-node-timeout 10000", "cluster-require-full-coverage no"}
 	if shape.AnnouncesIP {
 		lines = append(lines, "cluster-announce-ip "+ownIP)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,6 +34,10 @@ func (n *Network) startProcess(dir, ip, port string, lines []string, args ...str
 	conf := fmt.Sprintf("bind %[1]s\nbind-source-addr %[1]s\nprotected-mode no\ndir %q\n", ip, dir) + n.listenOn(port)
 	path := filepath.Join(dir, "redis.conf")
 	require.NoError(t, os.WriteFile(path, []byte(conf+strings.Join(lines, "\n")+"\n"), 0o600))
+
+	if slices.Contains(lines, clusterEnabled) {
+		args = slices.Concat(args, redisproc.OpenBusArgs(t.Context(), "redis-server"))
+	}
 
 	var log strings.Builder
 	cmd := exec.CommandContext(t.Context(), "redis-server", append([]string{path}, args...)...)
