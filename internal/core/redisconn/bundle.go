@@ -168,7 +168,7 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 
 // readBundle reads the answer to the bundle that begins at calls[first] into the replies of its calls.
 func (c *Conn) readBundle(calls []backend.Call, replies []backend.Reply, g *bundling, first int) error {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}

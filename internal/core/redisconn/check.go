@@ -24,14 +24,14 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	// The DEL only shows whether the server accepts writes.
 	refused := false
 	if k.TryKey != "" {
-		v, err := c.next(c.net)
+		v, err := c.nextReply()
 		if err != nil {
 			return err
 		}
 		refused = readRefusal(&v, r)
 	}
 
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}

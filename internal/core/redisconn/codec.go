@@ -34,6 +34,7 @@ func (a *answers) Read(b []byte) (int, error) { return a.unread.Read(b) }
 func NewCodec(loaded []*scripts.Script) *Codec {
 	c := &Codec{scripts: loaded}
 	c.client.net = &c.answers
+	c.client.last = &c.plan
 	c.client.known = make(map[string]bool)
 	return c
 }

@@ -38,6 +38,8 @@ type Conn struct {
 	explainHangUp              func(error) error // explains a connection that ends before its first reply; nil after that
 	watch                      chan struct{}     // nil unless Watch has begun a read, for which Receive has to wait
 	readErr                    error
+	unanswered                 []sentScript // of the batch that is being read
+	answers                    int          // how many replies of that batch were read
 	seal, replid, term, origin cachedString
 	nums                       []int64
 }
@@ -45,9 +47,10 @@ type Conn struct {
 // plan records how a batch was written, so that the receiver can match the replies to the calls.
 type plan struct {
 	bundling
-	setsName bool  // the batch begins with CLIENT SETNAME
-	buffered bool  // Await has read all replies
-	err      error // why the batch could not be written
+	scripts  []sentScript // in the order of their commands
+	setsName bool         // the batch begins with CLIENT SETNAME
+	buffered bool         // Await has read all replies
+	err      error        // why the batch could not be written
 }
 
 // sparePlans is how many plans a Conn keeps for later batches.
@@ -74,7 +77,6 @@ func (k *cachedString) of(text []byte) string {
 func (c *Conn) Send(calls []backend.Call) {
 	p := c.planBatch(calls)
 	c.last = p
-	c.commands = 0
 	c.inFlight <- p // before the write, so that Receive cannot mistake this batch's replies for unsolicited ones
 
 	// After a failed write the server may have half a command, so nothing more may be written.
@@ -101,6 +103,8 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 
 // writeBatch appends the commands of a batch to the output buffer.
 func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
+	c.commands = 0
+	p.scripts = p.scripts[:0]
 	if p.setsName {
 		c.command("client", "setname", c.name)
 		c.name = ""
@@ -227,6 +231,9 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 
 // readBatch reads the replies to a batch that was written according to p.
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
+	c.unanswered = p.scripts
+	c.answers = 0
+
 	err := p.err
 	if err == nil && !p.buffered {
 		// The read that Watch has begun uses the same buffer, and must return first.
@@ -236,7 +243,7 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		}
 	}
 	if err == nil && p.setsName {
-		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
+		_, err = c.nextReply() // locks work without the client name, so a refusal is ignored
 	}
 
 	for i := 0; err == nil && i < len(calls); i++ {

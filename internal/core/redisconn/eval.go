@@ -18,7 +18,7 @@ func (c *Conn) writeEval(e *backend.Evaluation) {
 }
 
 func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}

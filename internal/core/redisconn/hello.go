@@ -32,11 +32,11 @@ func (i infoText) number(name string) int64 {
 	return n
 }
 
-// nextOfInfo is like next, for a reply to INFO. A section that the server does not have or does not show to this user
+// nextOfInfo is like nextReply, for a reply to INFO. A section that the server does not have or does not show to this user
 // is read as empty, and a refusal is recorded in r: only strict mode needs INFO, which the ACL category @dangerous
 // includes. For an unknown section Redis returns an empty string and miniredis an error.
 func (c *Conn) nextOfInfo(r *backend.Reply) (value, error) {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	switch {
 	case v.kind != '-':
 		return v, err
@@ -57,7 +57,7 @@ func (c *Conn) readAll(replies []value, infoFrom, infoTo int, r *backend.Reply) 
 		if infoFrom <= i && i < infoTo {
 			v, err = c.nextOfInfo(r)
 		} else {
-			v, err = c.next(c.net)
+			v, err = c.nextReply()
 		}
 		if err != nil {
 			return err
@@ -121,15 +121,18 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.writeSeal(k) // only seal.lua reads the change record; without a Value and a Change it writes no seal
 	case k.LedgerKey != "":
 		c.command("eval", lookScript.Source, 5, k.SealKey, none, term, origin, k.LedgerKey)
+		c.noteScript(lookScript)
 	default:
 		c.command("eval", lookScript.Source, 4, k.SealKey, none, term, origin)
+		c.noteScript(lookScript)
 	}
 	c.command("evalsha", lookScript.SHA, 4, k.SealKey, none, none, none)
+	c.noteScript(lookScript)
 }
 
 // readHello reads the connection check.
 func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
-	load, err := c.next(c.net) // INFO clients; only Locker.Check needs it, so a refusal is ignored
+	load, err := c.nextReply() // INFO clients; only Locker.Check needs it, so a refusal is ignored
 	if err != nil {
 		return err
 	}

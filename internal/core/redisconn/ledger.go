@@ -93,7 +93,7 @@ func (c *Conn) writeLedgerCheck(k *backend.Call) {
 
 // readLedgerCheck adds the state of the ledger to the reply r of a check.
 func (c *Conn) readLedgerCheck(r *backend.Reply) error {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 	}
 
 	// The second answer must be read even after a refusal, or the next call would take it for its own.
-	v, err = c.next(c.net)
+	v, err = c.nextReply()
 	if err != nil || failed {
 		return err
 	}

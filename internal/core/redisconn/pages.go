@@ -16,7 +16,7 @@ func (c *Conn) writeKeys(k *backend.Call) {
 
 // readKeys reads one page of keys.
 func (c *Conn) readKeys(r *backend.Reply) error {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}

@@ -11,14 +11,14 @@ import (
 
 // readTypeAndTTL reads TYPE and PTTL.
 func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}
 	kind := v.word()
 	refused := readRefusal(&v, r)
 
-	v, err = c.next(c.net)
+	v, err = c.nextReply()
 	if err != nil || refused {
 		return err
 	}
@@ -46,7 +46,7 @@ func (c *Conn) readLists(r *backend.Reply) error {
 		readRole(info, r)
 	}
 
-	v, err = c.next(c.net)
+	v, err = c.nextReply()
 	if err != nil || refused {
 		return err
 	}

@@ -33,7 +33,7 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	}
 
 	// Every other call has a single answer.
-	v, err := c.next(c.net)
+	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}

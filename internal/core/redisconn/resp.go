@@ -258,7 +258,7 @@ func (v *value) refusal() error {
 	if v.kind != '-' {
 		return nil
 	}
-	text := diag.Escape(withCommandName(v.text)) // a server may repeat a key, as in NOPERM
+	text := diag.Escape(string(unwrapped(v.text))) // a server may repeat a key, as in NOPERM
 	return backend.WithoutArgs(backend.RefusalError(text))
 }
 

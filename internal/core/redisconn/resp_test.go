@@ -3,15 +3,12 @@ package redisconn
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 func TestCommandsOnTheWire(t *testing.T) {
@@ -111,35 +108,6 @@ func TestRefusalsInScriptsReadAlike(t *testing.T) {
 		v := value{kind: '-', text: []byte(text)}
 		require.EqualError(t, v.refusal(), want)
 	}
-}
-
-// Each server has its own words for a command that a script may not run, and most give only the script's line.
-func TestRefusalsInScriptsNameTheCommand(t *testing.T) {
-	before, _, _ := strings.Cut(extendScript.Source, "call('PEXPIRE'")
-	line := strings.Count(before, "\n") + 1
-	redis6 := fmt.Sprintf("ERR Error running script (call to f_%s): @user_script:%d: @user_script: %[2]d: ", extendScript.SHA, line)
-	later := fmt.Sprintf(" script: %s, on @user_script:%d.", extendScript.SHA, line)
-	const denied = "The user executing the script can't run this command or subcommand"
-
-	for text, want := range map[string]string{
-		redis6 + "Unknown Redis command called from Lua script": "Unknown Redis command called from Lua script: PEXPIRE",
-		redis6 + denied: denied + ": PEXPIRE",
-		"ERR Unknown Redis command called from script" + later: "ERR Unknown Redis command called from script: PEXPIRE",
-		"ERR Unknown command called from script" + later:       "ERR Unknown command called from script: PEXPIRE", // Valkey
-		"ERR " + denied + later:                                "ERR " + denied + ": PEXPIRE",
-	} {
-		v := value{kind: '-', text: []byte(text)}
-		require.EqualError(t, v.refusal(), want)
-		require.ErrorIs(t, diag.Explain(v.refusal()), diag.ErrDenied)
-	}
-
-	t.Run("a position that has no command changes nothing", func(t *testing.T) {
-		for _, position := range []string{"", " script: " + strings.Repeat("0", 40) + ", on @user_script:1.", " script: " + extendScript.SHA + ", on @user_script:0.",
-			" script: " + extendScript.SHA + ", on @user_script:99999999999999999999."} {
-			v := value{kind: '-', text: []byte("ERR " + denied + position)}
-			require.EqualError(t, v.refusal(), string(v.text))
-		}
-	})
 }
 
 func TestARefusalThatRepeatsAKeyIsText(t *testing.T) {

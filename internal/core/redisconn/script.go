@@ -72,6 +72,7 @@ func (c *Conn) scriptHead(sc *scripts.Script, args int) {
 // server. So is its first use after a resumed call, which clears c.known.
 func (c *Conn) plainHead(sc *scripts.Script, args int) {
 	c.head('*', int64(3+len(c.keys)+args)) // 3 for the command, the script and the number of keys
+	c.noteScript(sc)
 	if c.known[sc.SHA] {
 		c.words("evalsha", sc.SHA, len(c.keys))
 	} else {
@@ -85,26 +86,52 @@ func (c *Conn) plainHead(sc *scripts.Script, args int) {
 	c.keys = c.keys[:0]
 }
 
-// scriptPosition matches the hash and the line in the error of a script. Redis 6 begins the error with
-// "(call to f_…): @user_script:7:", and later servers end it with " script: …, on @user_script:7.".
-var scriptPosition = regexp.MustCompile(`(?:call to f_| script: )([0-9a-f]{40})(?:\):|, on) @user_script:(\d+)\.?`)
+// sentScript is the call of a script in a batch. It tells which script an error is from, since Valkey 9.1 does not.
+type sentScript struct {
+	command int // its place in the batch, from 1
+	script  *scripts.Script
+}
 
-// withCommandName returns the text of an error reply. If a script has met a missing or denied command that the server does
-// not name, the name takes the place of the script's position.
-func withCommandName(refusal []byte) string {
+// noteScript records that the latest command calls sc.
+func (c *Conn) noteScript(sc *scripts.Script) {
+	c.last.scripts = append(c.last.scripts, sentScript{c.commands, sc})
+}
+
+// nextReply reads the next reply of a batch. If that is the error of a script, it names the command that was refused.
+func (c *Conn) nextReply() (value, error) {
+	v, err := c.next(c.net)
+	c.answers++
+	if len(c.unanswered) == 0 || c.unanswered[0].command != c.answers {
+		return v, err
+	}
+
+	if v.kind == '-' {
+		v.text = withCommandName(v.text, c.unanswered[0].script)
+	}
+	c.unanswered = c.unanswered[1:]
+	return v, err
+}
+
+// scriptPosition matches the line in the error of a script. Redis 6 has "@user_script:7" near the beginning. Later servers
+// end with " script: HASH, on @user_script:7.", and Valkey from 9.1 on leaves out the hash.
+var scriptPosition = regexp.MustCompile(`(?: script: (?:\w+, )?on )?@user_script:(\d+)\.?`)
+
+// withCommandName returns an error reply to sc. If the script has met a missing or denied command that the server does not
+// name, the name takes the place of the script's position.
+func withCommandName(refusal []byte, sc *scripts.Script) []byte {
 	text := string(unwrapped(refusal))
 	if !diag.HidesCommand(text) {
-		return text
+		return refusal
 	}
 	position := scriptPosition.FindStringSubmatch(string(refusal))
 	if position == nil {
-		return text
+		return refusal
 	}
 
-	line, _ := strconv.Atoi(position[2]) // too high a number finds no command
-	commands := scripts.CommandsAt(position[1], line)
+	line, _ := strconv.Atoi(position[1]) // too high a number finds no command
+	commands := sc.CommandsAt(line)
 	if commands == nil {
-		return text
+		return refusal
 	}
-	return strings.TrimSpace(strings.TrimSuffix(text, position[0])) + ": " + strings.Join(commands, " or ")
+	return []byte(strings.TrimSpace(strings.TrimSuffix(text, position[0])) + ": " + strings.Join(commands, " or "))
 }

@@ -1,6 +1,8 @@
 package redisconn
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
@@ -64,5 +67,59 @@ func TestSealAndHelloSucceedAfterAScriptFlush(t *testing.T) {
 		r := make([]backend.Reply, 1)
 		require.NoError(t, backend.Do(c, []backend.Call{call}, r))
 		require.Equal(t, "one", r[0].Seal, "%v", r[0].Err)
+	}
+}
+
+// Each server has its own words for a command that a script may not run, and most give only the script's line.
+func TestRefusalsInScriptsNameTheCommand(t *testing.T) {
+	// Other commands and another script come first in the batch.
+	refusalOfExtend := func(text string) error {
+		c, _ := scripted("+OK\r\n", "+string\r\n", ":5\r\n", ":1\r\n", "-"+text+"\r\n")
+		c.name = "redlock"
+		return redistest.Do(t, c, backend.Call{Op: backend.ReadType, Key: "a"}, releaseOf("a", "t"), extendOf("b", "t"))[2].Err
+	}
+
+	before, _, _ := strings.Cut(extendScript.Source, "call('PEXPIRE'")
+	line := strings.Count(before, "\n") + 1
+	redis6 := fmt.Sprintf("ERR Error running script (call to f_%s): @user_script:%d: @user_script: %[2]d: ", extendScript.SHA, line)
+	later := fmt.Sprintf(" script: %s, on @user_script:%d.", extendScript.SHA, line)
+	valkey91 := fmt.Sprintf(" script: on @user_script:%d.", line)
+	const denied = "The user executing the script can't run this command or subcommand"
+
+	for text, want := range map[string]string{
+		redis6 + "Unknown Redis command called from Lua script": "Unknown Redis command called from Lua script: PEXPIRE",
+		redis6 + denied: denied + ": PEXPIRE",
+		"ERR Unknown Redis command called from script" + later: "ERR Unknown Redis command called from script: PEXPIRE",
+		"ERR Unknown command called from script" + later:       "ERR Unknown command called from script: PEXPIRE",
+		"ERR Unknown command called from script" + valkey91:    "ERR Unknown command called from script: PEXPIRE",
+		"ERR " + denied + later:                                "ERR " + denied + ": PEXPIRE",
+	} {
+		err := refusalOfExtend(text)
+		require.EqualError(t, err, want)
+		require.ErrorIs(t, diag.Explain(err), diag.ErrDenied)
+	}
+
+	t.Run("a position that has no command changes nothing", func(t *testing.T) {
+		for _, position := range []string{"", " script: on @user_script:0.", " script: on @user_script:99999999999999999999."} {
+			require.EqualError(t, refusalOfExtend("ERR "+denied+position), "ERR "+denied+position)
+		}
+	})
+}
+
+func TestMissingCommand_IsNamed_OnEachVersion(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{Args: []string{"--rename-command", "PTTL", ""}})[0]
+	require.NoError(t, redistest.Admin(t, s).Set(t.Context(), "q", "1", time.Hour).Err())
+	conn, err := New(&redis.Options{Addr: s.Addr()}).Dial(t.Context(), 5*time.Second)
+	require.NoError(t, err)
+	defer conn.Close()
+
+	hello := backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}}
+	inCacheMode := hello
+	inCacheMode.LedgerKey = "redlock:d:"
+
+	for _, call := range []backend.Call{hello, inCacheMode, sealOf("", "one")} {
+		r := make([]backend.Reply, 1)
+		require.NoError(t, backend.Do(conn, []backend.Call{call}, r))
+		require.ErrorContains(t, r[0].Err, "script: PTTL")
 	}
 }

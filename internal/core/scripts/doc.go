@@ -26,7 +26,7 @@
 // A lock is read with redis.pcall('GET', …), since GET fails on a set of readers. The error is then a table, which
 // equals no token. Frequent scripts copy KEYS, ARGV and redis.call to locals, which Lua reads faster than globals.
 //
-// A script calls a command as call('NAME', …), with the name on that line, so that [CommandsAt] can tell which one a
+// A script calls a command as call('NAME', …), with the name on that line, so that [Script.CommandsAt] can tell which one a
 // server has refused. It deletes keys with lib/delete.lua.
 //
 // The in-memory node and miniredis run gopher-lua, which differs from the Lua of Redis. So test a script on a real server

@@ -45,7 +45,7 @@ func newScript(name, source string) *Script {
 	return s
 }
 
-// All loads every script, both as it is and wrapped, for the in-memory node, [CommandsAt] and tests.
+// All loads every script, both as it is and wrapped, for the in-memory node and tests.
 func All() (all []*Script) {
 	names, _ := fs.Glob(files, "*.lua") // the pattern is valid
 	for _, name := range names {
