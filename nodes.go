@@ -55,6 +55,7 @@ func NodeOver(d backend.Dialer) Node {
 //	redis+sentinel://h1:26379,h2,h3/name/1       the same, with the database in the path
 //	rediss+sentinel://h1,h2,h3/name?…            the same over TLS
 //	redis+cluster://host:port,host:port?votes=3  votes on a Redis Cluster; 3 by default
+//	redis+cluster://host:port,host:port/2        the same in a database, on Valkey 9; also as ?db=2
 //	rediss+cluster://host:port,host:port?…       the same over TLS
 //
 // See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
@@ -109,7 +110,7 @@ func parseNode(url string) ([]Node, error) {
 	var nodes []Node
 	switch {
 	case a.Cluster != nil:
-		nodes = Cluster(a.Cluster, a.Votes)
+		nodes = votesOn(a.Cluster, a.Votes, a.ClusterDB())
 	case a.Group != nil:
 		nodes = []Node{Sentinel(a.Group, func(s *sentinelSettings) {
 			s.credentials = a.SentinelCredentials
@@ -309,24 +310,24 @@ func (n Node) Options() (*redis.Options, bool) {
 // returns are used for that member; that client is then closed, unless a second call returns the same.
 // A member is reached by its IP address or its host name,
 // or at a host of Addrs if it announces a loopback address. The Locker has its own timeouts and pools, and
-// ClusterSlots is not used.
+// ClusterSlots is not used. On Valkey 9, NewClient may set a DB; the lock's other clients must then select the same.
 //
 // [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
 // RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote.
-func Cluster(opt *redis.ClusterOptions, votes int) []Node {
+func Cluster(opt *redis.ClusterOptions, votes int) []Node { return votesOn(opt, votes, 0) }
+
+// votesOn is Cluster for options that are known to select the database db.
+func votesOn(opt *redis.ClusterOptions, votes, db int) []Node {
 	c, err := cluster.New(opt, votes)
 	if err != nil {
 		return []Node{{err: (*ConfigError)(err.Fields())}}
 	}
-	return votesOf(c)
-}
+	c.DB = db
 
-// votesOf returns a Node for each vote on c.
-func votesOf(c *cluster.Cluster) []Node {
 	var nodes []Node
 	for i := range c.Votes {
 		v := &cluster.Vote{Cluster: c, Index: i}
-		nodes = append(nodes, Node{dialer: v, where: v.Node()})
+		nodes = append(nodes, Node{dialer: v, where: v.Where()})
 	}
 	return nodes
 }

@@ -29,7 +29,7 @@ type bucketDialer struct {
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
-func (d *bucketDialer) DB() int            { return 0 }
+func (d *bucketDialer) DB() int            { return d.owners.Cluster.DB }
 func (d *bucketDialer) Lag() time.Duration { return trust.DeposedFor }
 
 // Dial finds the bucket's master, and returns a handle on the shared connection to it. While that master fails, one

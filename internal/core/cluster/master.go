@@ -42,6 +42,12 @@ func (v *PlacedVote) MasterDialer() (backend.Dialer, error) {
 	return w.dialer(o.ctx, addr, o.timeout)
 }
 
+// KeyOnMaster returns a key as the vote's first bucket has it, and so the server of MasterDialer.
+func (v *PlacedVote) KeyOnMaster(key string) string {
+	first, _ := bucketsOf(v.Index, v.Cluster.Votes)
+	return BucketTags()[first] + key
+}
+
 // masterAddr returns the address that leads to the master of the vote's first bucket.
 func (v *PlacedVote) masterAddr(ctx context.Context) (string, error) {
 	first, _ := bucketsOf(v.Index, v.Cluster.Votes)

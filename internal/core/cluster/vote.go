@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ const MaxAddrs = 64
 type Cluster struct {
 	Addrs []string
 	Votes int
+	DB    int // that of its address; Wire selects it. It is 0 for go-redis options, whose functions may select another.
 	Wire  clusterWire
 }
 
@@ -37,12 +39,22 @@ type Vote struct {
 }
 
 // Node returns the Cluster's URL, in the form that ParseNodes accepts, followed by # and the vote's number.
-func (v *Vote) Node() string {
-	return fmt.Sprintf("redis+cluster://%s?votes=%d#%d", strings.Join(v.Cluster.Addrs, ","), v.Cluster.Votes, v.Index+1)
+func (v *Vote) Node() string { return v.nameIn(v.Cluster.DB) }
+
+// Where identifies the vote in a list of nodes. It omits the database: two databases of a Cluster are not independent
+// nodes, and a client whose options hide the database must agree with one whose address shows it.
+func (v *Vote) Where() string { return v.nameIn(0) }
+
+func (v *Vote) nameIn(db int) string {
+	place := strings.Join(v.Cluster.Addrs, ",")
+	if db != 0 {
+		place += "/" + strconv.Itoa(db)
+	}
+	return fmt.Sprintf("redis+cluster://%s?votes=%d#%d", place, v.Cluster.Votes, v.Index+1)
 }
 
-// DB returns 0, the only database of a Cluster.
-func (v *Vote) DB() int { return 0 }
+// DB returns the database of the Cluster's address.
+func (v *Vote) DB() int { return v.Cluster.DB }
 
 // Lag returns how long a replaced master may continue to grant locks.
 func (v *Vote) Lag() time.Duration { return trust.DeposedFor }

@@ -22,19 +22,40 @@ func WithoutTLS() string {
 // MoreTime returns the advice to raise the node timeout.
 func MoreTime() string { return "raise " + ForReader("WithNodeTimeout", "--node-timeout") }
 
+// sameDatabase ends the advice to write an address in another form. A client that lost its database on the way would lock
+// beside the others.
+const sameDatabase = ", followed by /DB if the lock's other clients select a database"
+
 // AsServer returns the advice to configure a node as a single server.
-func AsServer() string { return "give it as " + Setting("redlock.Master", "redis://HOST:PORT") }
+func AsServer() string {
+	return "give it as " + Setting("redlock.Master", "redis://HOST:PORT") + sameDatabase
+}
 
 // AsGroup returns the advice to configure a node as a Sentinel group.
 func AsGroup() string {
-	return "give the group as " + Setting("redlock.Sentinel", "redis+sentinel://HOST1:PORT,HOST2:PORT,HOST3:PORT/MASTER-NAME")
+	return "give the group as " + Setting("redlock.Sentinel", "redis+sentinel://HOST1:PORT,HOST2:PORT,HOST3:PORT/MASTER-NAME") + sameDatabase
 }
 
 // ClusterMember returns the advice for a Cluster member that was configured as a standalone master. Such a server
 // answers only for its own slots, and may pass them to another server at any time.
 func ClusterMember() string {
-	return "the server is a member of a Redis Cluster, not an independent master; give the Cluster as " + Setting("redlock.Cluster", "redis+cluster://HOST:PORT")
+	return "the server is a member of a Redis Cluster, not an independent master; give the Cluster as " + Setting("redlock.Cluster", "redis+cluster://HOST:PORT") + sameDatabase
 }
+
+// The advice for a server that refuses to select a database. It suggests no other number, since clients of different
+// databases do not exclude each other.
+const (
+	useTheirDatabase = "give the servers and the database that the lock's other clients use"
+
+	noSuchDatabaseAdvice = "the server has no database with this number; " + useTheirDatabase +
+		", or raise its setting databases, which on a Cluster of Valkey is cluster-databases"
+	noClusterDatabasesAdvice = "the server is a member of a Redis Cluster without databases; " + useTheirDatabase +
+		": redis+cluster://HOST:PORT/DB needs Valkey 9 or newer, with cluster-databases"
+)
+
+// ProxyAdvice is for an address that may be that of a proxy which parses commands. Such a proxy lacks some that the lock
+// needs, and hides which server has answered.
+const ProxyAdvice = "if this is a proxy that parses commands, such as twemproxy or Envoy's Redis filter, it cannot be used, so list the servers behind it"
 
 // LateSecret continues the advice on a password or a certificate that is refused. One that is being rotated, and has yet
 // to arrive, looks like one that was revoked.

@@ -30,11 +30,7 @@ type Config struct {
 func (c Config) Keys() diag.Keys { return c.Deployment.Keys(c.ClusterVotes > 0) }
 
 // spec returns the settings that the node's seal should have.
-func (c Config) spec() seal.Spec {
-	s := c.Deployment.Spec(c.DB)
-	s.Votes = c.ClusterVotes
-	return s
-}
+func (c Config) spec() seal.Spec { return c.Deployment.SpecOfNode(c.DB, c.ClusterVotes) }
 
 // sealCall returns a call of op with the keys of the node's seal.
 func (c Config) sealCall(op backend.Op) backend.Call { return c.Deployment.Call(op, c.Kind.HasTerms()) }

@@ -57,6 +57,18 @@ func (s *Settings) HasQuarantine() bool { return HasQuarantine(s.Mode) }
 // IsTestMode reports whether the client is in the unsafe test mode.
 func (s *Settings) IsTestMode() bool { return s.Mode == Test }
 
+// SpecOfNode is Spec for any kind of node. votes is the number of votes of its Cluster, or 0 if it has none.
+func (s *Settings) SpecOfNode(db, votes int) Spec {
+	// A Cluster's seal has the votes in place of the database, which a client with go-redis options does not know.
+	if votes > 0 {
+		db = 0
+	}
+
+	spec := s.Spec(db)
+	spec.Votes = votes
+	return spec
+}
+
 // Spec returns the settings that the seal of a node with database db should have.
 func (s *Settings) Spec(db int) Spec {
 	return Spec{Mode: s.Mode, N: s.N, List: s.List, MaxTTL: s.MaxTTL.Truncate(time.Millisecond), DB: db}

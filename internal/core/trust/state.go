@@ -86,11 +86,7 @@ func NewState(m *Membership, c Config) *State {
 func (n *State) keys() diag.Keys { return n.settings.Keys(n.config.ClusterVotes > 0) }
 
 // spec returns the settings that the node's seal should have.
-func (n *State) spec() seal.Spec {
-	s := n.settings.Spec(n.config.DB)
-	s.Votes = n.config.ClusterVotes
-	return s
-}
+func (n *State) spec() seal.Spec { return n.settings.SpecOfNode(n.config.DB, n.config.ClusterVotes) }
 
 // sealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
 func (n *State) sealCall(op backend.Op) backend.Call {
