@@ -123,7 +123,7 @@ func ClusterRefusal(err error) error {
 		return WrongTopology.Refused(err, "the server is not a member of a Redis Cluster; "+AsServer())
 	}
 	if strings.Contains(text, "unknown command 'cluster'") || strings.Contains(text, "unknown command `cluster`") {
-		return WrongTopology.Refused(err, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members, or "+AsGroup())
+		return WrongTopology.Refused(err, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members, or "+AsGroup()+", or "+ProxyAdvice)
 	}
 	return err
 }

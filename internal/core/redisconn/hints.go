@@ -41,6 +41,9 @@ const stoppedAdvice = "it has answered before: see whether it has stopped or has
 // peerAdvice is for a server that hangs up, while its peers answer.
 const peerAdvice = "its peers answer: see whether it has stopped, has too many clients, or is set up unlike them"
 
+// proxyHangsUp continues the advice for a server that hangs up, and has never answered.
+const proxyHangsUp = ". Some proxies hang up on commands that they do not know: " + diag.ProxyAdvice
+
 // plainPortAdvice continues the advice for a server that fails the TLS handshake, while its peers answer. They may have
 // done so at configured ports, and announce those without TLS.
 const plainPortAdvice = "; if it is announced with its port without TLS, set tls-cluster yes, or for sentinels tls-replication yes"
@@ -59,7 +62,7 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 	}
 	if d.speaksTLS() {
 		return diag.Guess(err, "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: "+
-			"start that server, or give "+diag.ClientCertificate(), peerAdvice)
+			"start that server, or give "+diag.ClientCertificate()+proxyHangsUp, peerAdvice)
 	}
 
 	// The server's own reason is better than a guess.
@@ -67,15 +70,15 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		return errors.New(message)
 	}
 
-	// The advice on ports and TLS does not apply to a Unix socket.
-	if d.Options.Network == "unix" {
-		return err
-	}
 	if d.hasAnswered() {
 		return &diag.Hinted{Err: err, Do: stoppedAdvice}
 	}
+	// The advice on ports and TLS does not apply to a Unix socket.
+	if d.Options.Network == "unix" {
+		return &diag.Hinted{Err: err, Do: "check what listens on this socket" + proxyHangsUp}
+	}
 	return diag.Guess(err, "a TLS port hangs up like this, and so do a proxy whose server is down and a server that is not Redis: "+
-		"check the port and the server, and for TLS "+d.withTLS(), peerAdvice)
+		"check the port and the server, and for TLS "+d.withTLS()+proxyHangsUp, peerAdvice)
 }
 
 // explainSilence adds the likely causes to the timeout of a connection's first request. Some TLS ports wait in silence

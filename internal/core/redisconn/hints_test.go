@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -34,5 +35,19 @@ func TestTLSIsNotDoubtedOnceTheServerHasAnswered(t *testing.T) {
 			_, do := diag.Advice(err, "")
 			require.Contains(t, do, "TLS")
 		}
+	}
+}
+
+func TestHangUp_NamesAProxyThatParsesCommands(t *testing.T) {
+	for _, opt := range []*redis.Options{
+		{Addr: "127.0.0.1:1"},
+		{Addr: "127.0.0.1:1", TLSConfig: new(tls.Config)},
+		{Network: "unix", Addr: filepath.Join(t.TempDir(), "proxy.sock")},
+	} {
+		err := diag.Explain(New(opt).explainHangUp(t.Context(), time.Second, io.EOF))
+
+		_, do := diag.Advice(err, "")
+		require.Contains(t, do, diag.ProxyAdvice)
+		require.NotErrorIs(t, err, diag.ErrConfig, "a server that is down may come back")
 	}
 }

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -106,7 +107,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		}
 	}
 	if n.config.ClusterVotes == 0 && f.Mode == "cluster" {
-		return diag.WrongTopology.Wrong("node "+n.config.Name, "", diag.ClusterMember())
+		return n.clusterModeError(r)
 	}
 
 	if r.Roleless && !r.Master {
@@ -133,6 +134,16 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return n.hiddenFieldError("evicted_keys", "the eviction of locks cannot be detected")
 	}
 	return nil
+}
+
+// clusterModeError returns the error of a server that shows cluster mode in r, and was not listed as a Cluster.
+func (n *State) clusterModeError(r *backend.Reply) error {
+	rule := diag.ClusterMember()
+	// Envoy claims cluster mode whatever its servers are, and has no section on replication.
+	if r.Roleless {
+		rule = "shows cluster mode but no role in INFO; " + diag.ProxyAdvice + ". Otherwise " + strings.Replace(rule, "; ", ": ", 1)
+	}
+	return diag.WrongTopology.Wrong("node "+n.config.Name, "", rule)
 }
 
 // noClusterError returns why a server that does not show cluster mode in r cannot serve a bucket, or nil if it can.
