@@ -202,41 +202,39 @@ func (l *Locker) Health(ctx context.Context) Health {
 	return h
 }
 
-// Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
-// node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
-// deployment grants no locks for one quarantine, which starts when every node has answered the first request. Init does
-// not end a quarantine that has already begun, and logs a warning if it leaves one.
+// Init returns once the nodes grant locks. It gives a seal to each node that needs one, and waits until its quarantine
+// is over, since a new node looks like one that has just lost its locks. It logs how long that takes;
+// docs/topologies.md#what-an-outage-costs has the figures. If all nodes vote already, Init returns at once.
 //
-// The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
-// nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
-// error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
-// returns nil. Even so, do not call Init at every start: nodes that have all restarted empty look new, so Init would
-// skip their quarantine, and two processes could hold one lock. Init logs a warning if it skips the quarantine of a
-// server that started less than a quarantine ago.
+// Init is optional: without it, the first acquire begins the quarantine. It is safe at any time, also at every start of a
+// program and in several processes at once. If no node has a seal, this Locker's max TTL, list version and mode become
+// the deployment's, as with an acquire.
 //
-// A server that has evicted keys under an allkeys-* policy may have evicted a seal, so it gets the quarantine, too, and
-// Init returns nil. InitForce skips that quarantine.
-//
-// Other errors have a *[QuorumError] ([ErrNoQuorum]) if a node does not answer, and match [ErrConfig] for a misconfigured
-// node. They also do for seals of other settings and for keys under the prefix; nothing is written then. Concurrent calls
-// with the same settings all succeed.
-func (l *Locker) Init(ctx context.Context) error { return l.initNodes(ctx, false) }
-
-// InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
-// server that keeps other data there, or the locks of another library during a migration. The caller must be sure
-// that no process holds a lock of this library on these nodes.
-func (l *Locker) InitForce(ctx context.Context) error { return l.initNodes(ctx, true) }
-
-func (l *Locker) initNodes(ctx context.Context, force bool) error {
-	did, err := change.Init(ctx, l.nodes, force)
-
-	// Init may return nil in both of these cases, so only the log can tell an operator of them.
-	if len(did.Young) > 0 {
-		l.log.Warn("init", "redlock: Init skipped the quarantine of a server that has just started: if it held locks before, two processes may hold the same lock",
-			"nodes", did.Young, "do", change.YoungAdvice)
+// A new deployment needs every node. One that is in use needs only a quorum, and Init logs a warning about the other
+// nodes. Init waits for one quarantine of each node, and not for a node that is down or refuses its seal. If too few
+// vote then, the error matches [ErrNoQuorum], and has the cause for each node. It matches [ErrConfig] if any node is
+// misconfigured or sealed for other settings. If ctx ends first, the quarantines go on, and Init may be repeated.
+func (l *Locker) Init(ctx context.Context) error {
+	did, err := change.Init(ctx, l.nodes, func(left time.Duration) {
+		l.log.Warn("init waits", "redlock: Init waits until the nodes have left their quarantine", "for", left.Round(100*time.Millisecond))
+	})
+	if did.NotVoting != nil {
+		l.log.Warn("init without a minority", "redlock: locks are granted, but some nodes do not vote", "error", did.NotVoting)
 	}
-	if err == nil && did.Waiting {
-		l.log.Warn("init in quarantine", "redlock: Init does not end a quarantine: some nodes do not vote until theirs is over, and Locker.Check says for how long")
+	return l.withSealMismatch(l.everyNode().withKinds(err))
+}
+
+// InitForce lets new nodes grant locks at once, without the quarantine that [Locker.Init] waits for. Use it for servers
+// that the caller has just made, as in a test. Anywhere else it is unsafe: nodes that have all restarted empty or were
+// flushed look new, and two processes could then hold one lock.
+//
+// The quarantine is skipped only if all nodes answer, and none has a seal. If only some have one, the others have lost
+// their data: they get the ordinary quarantine, and the error matches [ErrQuarantined]. InitForce neither ends nor waits
+// for a quarantine that has begun, and logs a warning if it leaves one. Its other errors are those of Init.
+func (l *Locker) InitForce(ctx context.Context) error {
+	did, err := change.InitForce(ctx, l.nodes)
+	if did.Waiting {
+		l.log.Warn("init in quarantine", "redlock: InitForce does not end a quarantine: some nodes do not vote until theirs is over, which Init waits for")
 	}
 
 	// A node in quarantine has answered, so it makes for ErrNoQuorum only where it does for an acquire.
@@ -258,7 +256,7 @@ type SealReport struct {
 // Seal writes a new seal on every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
 // failover, so that the quarantine begins at once, and not with the next acquire, which would have to wait for it.
 // Seal takes no lock, and repeating it does not prolong a quarantine. New nodes are quarantined too, since they look
-// like nodes that restarted empty; call [Locker.Init] first to avoid that.
+// like nodes that restarted empty. [Locker.Init] also waits until the nodes vote.
 //
 // If no node has a seal, this Locker's max TTL, list version and mode become the deployment's, as with an acquire. So
 // call Seal only on a Locker that has the settings of the clients.

@@ -36,9 +36,8 @@
 // quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
 // docs/topologies.md#what-an-outage-costs has the figures.
 //
-// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
-// wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use
-// [WithUnsafeTestMode].
+// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To wait
+// beforehand, run "redlock init" or call [Locker.Init]. In tests use [WithUnsafeTestMode].
 //
 // # Guarantee and assumptions
 //

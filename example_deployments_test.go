@@ -4,7 +4,6 @@ import (
 	"context"
 	"log"
 	"os"
-	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -111,9 +110,8 @@ func ExampleWithCacheMode_sharedCache() { //nolint:testableexamples // needs ser
 	defer locker.Close()
 }
 
-// A service can prepare its own servers, but only when an operator asks for that: servers that have all restarted
-// empty look new, and Init would skip their quarantine.
-func ExampleLocker_Init_onRequest() { //nolint:testableexamples // needs servers
+// A service may wait for its servers before it takes requests. Init returns at once if they vote already.
+func ExampleLocker_Init() { //nolint:testableexamples // needs servers
 	locker, err := redlock.FromEnv()
 	if err != nil {
 		log.Fatal(err)
@@ -121,9 +119,7 @@ func ExampleLocker_Init_onRequest() { //nolint:testableexamples // needs servers
 	defer locker.Close()
 	ctx := context.Background()
 
-	if slices.Contains(os.Args[1:], "--init-locks") { // you pass this flag by hand, once
-		if err := locker.Init(ctx); err != nil {
-			log.Fatal(err)
-		}
+	if err := locker.Init(ctx); err != nil {
+		log.Fatal(err)
 	}
 }

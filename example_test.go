@@ -25,7 +25,7 @@ func example(opts ...redlock.Option) (*redlock.Locker, *redlocktest.Nodes) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := locker.InitForce(context.Background()); err != nil {
+	if err := locker.InitForce(context.Background()); err != nil { // only for nodes that a test has made
 		log.Fatal(err)
 	}
 	return locker, nodes
@@ -512,25 +512,6 @@ func ExampleWithFair() {
 	// <nil>
 }
 
-// Init declares that new servers hold no locks. Run it once, by hand, usually as the command redlock init.
-func ExampleLocker_Init() {
-	nodes := redlocktest.NewNodes(3)
-	locker, err := redlock.New(nodes.Nodes())
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer locker.Close()
-	ctx := context.Background()
-
-	if err := locker.Init(ctx); err != nil {
-		log.Fatal(err)
-	}
-	_, err = locker.TryAcquire(ctx, "invoice:42")
-	fmt.Println(err) // without Init: no quorum until the quarantine ends
-	// Output:
-	// <nil>
-}
-
 func ExampleLocker_Check() {
 	locker, nodes := example()
 	defer locker.Close()
@@ -654,7 +635,7 @@ func ExampleShard() {
 	}
 	locks := redlock.Shard(groups...)
 	defer locks.Close()
-	if err := locks.InitForce(context.Background()); err != nil {
+	if err := locks.InitForce(context.Background()); err != nil { // only for nodes that a test has made
 		log.Fatal(err)
 	}
 

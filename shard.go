@@ -193,14 +193,14 @@ func (s *Sharded) Break(ctx context.Context, name, token string) error {
 	return l.Break(ctx, name, token)
 }
 
-// Init prepares the new nodes of all groups at once, as [Locker.Init] does. It joins the errors of the groups
+// Init waits until all groups grant locks, as [Locker.Init] does for each. It joins the errors of the groups
 // that failed; the other groups are still initialised, and Init may be repeated.
 //
 // If Init seals a new group while other groups are already in use, it scans the keys of those, and logs a warning that
 // counts the records that moved locks leave behind (see [Sharded]).
 func (s *Sharded) Init(ctx context.Context) error { return s.initAll(ctx, (*Locker).Init) }
 
-// InitForce prepares all groups as Init does, even if they have keys under the prefix ([Locker.InitForce]).
+// InitForce is like Init, but skips the quarantine of new groups. That is safe only where [Locker.InitForce] is.
 func (s *Sharded) InitForce(ctx context.Context) error { return s.initAll(ctx, (*Locker).InitForce) }
 
 // initAll calls seal for every group, and warns of the records that locks leave behind by moving to a new group.

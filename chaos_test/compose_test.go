@@ -146,9 +146,9 @@ func TestComposeUp(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 
-			// A Sentinel group accepts writes only once its replicas are in sync, so Init may fail at first. A group
+			// A Sentinel group accepts writes only once its replicas are in sync, so InitForce may fail at first. A group
 			// that is ready later than the others begins with a quarantine.
-			retryUntilDone(ctx, t, func() error { return l.Init(ctx) })
+			retryUntilDone(ctx, t, func() error { return l.InitForce(ctx) })
 			retryUntilDone(ctx, t, func() error {
 				for _, r := range l.Check(ctx) {
 					if !r.OK {

@@ -28,7 +28,7 @@ func newSite(t *testing.T, programs map[string]string) site {
 	for name, script := range programs {
 		testmain.WriteProgram(t, filepath.Join(s.dir, name), "#!/bin/sh\n"+script+"\n")
 	}
-	s.run(t, "redlock init")
+	s.run(t, "redlock init --force")
 	return s
 }
 

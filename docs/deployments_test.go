@@ -22,7 +22,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -81,8 +80,7 @@ func TestDeploymentSnippets(t *testing.T) {
 	}
 	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page(t, "docs/deploying.md")+page(t, "docs/topologies.md"), -1)
 	require.Len(t, snippets, 1+len(cases), "a new snippet needs a case")
-	initialize := snippets[0][1]
-	require.Contains(t, initialize, "locker.Init(")
+	initialize := changed(t, snippets[0][1], "locker.Init(", "locker.InitForce(") // saves a quarantine in each case
 
 	var functions strings.Builder
 	for i, c := range cases {
@@ -105,7 +103,7 @@ func patiently(nodes []redlock.Node, opts ...redlock.Option) (*redlock.Locker, e
 	write(t, dir+"/main.go", fmt.Sprintf(snippetProgram, functions.String())+patiently)
 	sh(t, dir, "", offline+"go build -o '"+dir+"/snippets' '"+dir+"/main.go'", testmain.BuildFlags())
 	for i, c := range cases {
-		said := sh(t, dir, dir, fmt.Sprintf("snippets %d --init-locks", i), "REDIS_PASSWORD=", "SENTINEL_PASSWORD=")
+		said := sh(t, dir, dir, fmt.Sprintf("snippets %d", i), "REDIS_PASSWORD=", "SENTINEL_PASSWORD=")
 		require.Contains(t, said, fmt.Sprintf("locked on %d nodes\n", c.nodes), c.has)
 	}
 	require.NotEqual(t, "0", redistest.Info(redistest.Admin(t, cache).Info(t.Context(), "stats").Val(), "evicted_keys"))

@@ -62,7 +62,7 @@ docker stop -t 60 OWN
 docker logs OWN`
 
 	lines = changed(t, lines, " scheduler", " OWN:scheduler", "redis1:6379,redis2:6379,redis3:6379", nodes,
-		"docker run", "until docker run --rm --network container:OWN-redis -e REDLOCK_NODES="+nodes+" OWN init --node-timeout 2s; do sleep; done\n"+
+		"docker run", "until docker run --rm --network container:OWN-redis -e REDLOCK_NODES="+nodes+" OWN init --force --node-timeout 2s; do sleep; done\n"+
 			"docker run -d --name OWN --network container:OWN-redis")
 	require.Contains(t, sh(t, dir, dir, own.Replace(bounded+before+lines+after)), "cleans up")
 }

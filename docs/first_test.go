@@ -84,7 +84,8 @@ func TestGettingStarted(t *testing.T) {
 	})
 	// A daemon returns before it listens. Who types the next line needs longer than that.
 	const start = `start() { redis-server "$@" --bind 127.0.0.1; for _ in $(seq 200); do redis-cli -p $2 ping >/dev/null 2>&1 && break; sleep 0.05; done; }; start --port`
-	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "redis-server --port", start)
+	out := shell(t, "docs/getting-started.md", "7001", p[0], "7002", p[1], "7003", p[2], "7004", p[3], "sleep 10", "sleep 0.5", "redis-server --port", start,
+		"init\nredis-cli", "init --force\nredis-cli") // one wait for a quarantine is enough
 	told := regexp.MustCompile(`(?s)invoice 42 is sent.*my turn.*the backup runs.*was run already.*two are enough.*it is quarantined for another \d`)
 	require.Regexp(t, told, out)
 	require.NotContains(t, out, "never printed")
@@ -95,7 +96,7 @@ const bareDebian = "A first cron job on Debian"
 // The way from a bare Debian leads to a job that runs once. The test stands in for apt and cron.
 func TestFromABareDebian(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	block := blockUnder(t, "command-line", bareDebian)
+	block := changed(t, blockUnder(t, "command-line", bareDebian), "redlock init", "redlock init --force") // saves a quarantine
 	lines := regexp.MustCompile(`(?m)^(apt-get|redis-server|cron) .*\n`).ReplaceAllString(block, "")
 	lines = strings.NewReplacer("localhost:6379", server.Addr(), "/etc/cron.d/hello", "table", "/tmp/", "", "redlock top", "redlock top --count 1").Replace(lines)
 	const cron = `env "$(head -1 table)" sh -c "$(sed -n 's/^[* ]* root //p' table)"` + "\n"

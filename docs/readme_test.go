@@ -23,7 +23,8 @@ import (
 // The README's commands print what it says. TestReadmeProgram, TestReadmeChaosTest and TestGoInstall run the lines that need Go.
 func TestReadme(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	out := shell(t, "README.md", "localhost:6379", server.Addr(), "go run ./cmd/redlock", "redlock")
+	out := shell(t, "README.md", "localhost:6379", server.Addr(), "go run ./cmd/redlock", "redlock",
+		"redlock init", "redlock init --force") // TestGettingStarted waits for the quarantine
 	require.Regexp(t, `(?s)^200 buyers want the last 50 items.*OVERSOLD.*in memory +50 +50 +exact +0\n.*was killed`, out)
 	require.Regexp(t, `\ninitialized: the nodes are sealed\none host at a time\nonce a day\n$`, out)
 }

@@ -71,11 +71,11 @@ func (f *fleet) follow(t *testing.T, lines string) string {
 }
 
 const (
-	three = "export REDLOCK_NODES=redis1:6379,redis2:6379,redis3:6379\nredlock init\n"
+	three = "export REDLOCK_NODES=redis1:6379,redis2:6379,redis3:6379\nredlock init --force\n"
 	sound = "until redlock check >/dev/null; do sleep 0.1; done\nredlock run --wait 0s job -- echo locked\n"
 
 	// In replicated, redis2 replicates redis1, on which a job has run. remembered ends well if the job's record has moved too.
-	replicated = "export REDLOCK_NODES=redis1:6379\nredlock init\nredlock run --once-per 1h daily -- true\n" +
+	replicated = "export REDLOCK_NODES=redis1:6379\nredlock init --force\nredlock run --once-per 1h daily -- true\n" +
 		"redis-cli -u redis://redis1:6379 CONFIG SET repl-diskless-sync-delay 0\n" +
 		"redis-cli -u redis://redis2:6379 REPLICAOF $(echo redis1:6379 | tr : ' ')\n" +
 		"until redis-cli -u redis://redis2:6379 INFO | grep -q link_status:up; do sleep 0.1; done\n"
@@ -87,7 +87,7 @@ const (
 var recipes = []struct{ page, heading, before, after, says string }{
 	{"operations", "Restarting servers", three, sound, "locked"},
 	{"operations", "Replacing a server", three + "ssh redis3 systemctl disable --now redis-server\n", sound, "locked"},
-	{"operations", "Adding nodes or changing the max TTL", "REDLOCK_NODES=redis1:6379 redlock init\n", sound, "locked"},
+	{"operations", "Adding nodes or changing the max TTL", "REDLOCK_NODES=redis1:6379 redlock init --force\n", sound, "locked"},
 	{"operations", "Moving to other or fewer servers", three, sound, "locked"},
 	{"operations", "Moving to a copy", replicated, remembered, "retired: no client counts its vote any more"},
 	{"operations", "If the copy is retired too", replicated + "redlock init --retire redis1:6379\n" +
@@ -154,7 +154,7 @@ func TestAdviceToRetireWorksAsPrinted(t *testing.T) {
 			const redlock = `redlock --prefix "Jo's app:" `
 			move := redlock + "--list-version 1 reconfigure --from redis1:6379 --to " + to
 
-			refusal := f.follow(t, redlock+"--nodes redis1:6379 init\n"+redlock+"--nodes "+to+" init\n! "+move)
+			refusal := f.follow(t, redlock+"--nodes redis1:6379 init --force\n"+redlock+"--nodes "+to+" init --force\n! "+move)
 			require.Regexp(t, advice, refusal)
 
 			require.Contains(t, f.follow(t, advice.FindStringSubmatch(refusal)[1]+"\n"+move), "the new list is active")

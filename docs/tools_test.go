@@ -111,7 +111,7 @@ func runService(t *testing.T, lines string) {
 	const start = `unit=etc/systemd/system/$(ls etc/systemd/system/multi-user.target.wants)
 set -a
 . ".$(sed -n 's/^EnvironmentFile=//p' "$unit")"
-redlock init
+redlock init --force
 $(sed -n 's|^ExecStart=/usr/bin/||p' "$unit")`
 	lines = changed(t, lines, " /etc/", " etc/", "systemctl ", `systemctl --root "$PWD" `, "--now ", "")
 	require.Contains(t, f.follow(t, "mkdir -p etc/systemd/system\n"+lines+start), "it leads\n")

@@ -80,8 +80,7 @@ func New(prefix string, s Settings, opts ...redlock.Option) (*Locker, error) {
 		return nil, err
 	}
 
-	// Health begins the quarantine of a new Redis now, and not with the first lock. Never skip it with Init: a Redis
-	// that looks new may just have restarted while another instance holds a lock.
+	// Health begins the quarantine of a new Redis now, and not with the first lock. Unlike Init, it does not wait.
 	l := &Locker{locker: locker, prefix: prefix}
 	l.starting.Go(func() { locker.Health(context.Background()) })
 	return l, nil

@@ -222,8 +222,8 @@ func mustNodes(t *testing.T, f *fleet) []redlock.Node {
 	return nodes
 }
 
-// check fails on a node that lost its data and writes no seal; init then puts that node in quarantine. Another max TTL needs
-// init --replace, after which a client with the old one is refused.
+// check fails on a node that lost its data and writes no seal; init --force then puts that node in quarantine. Another max TTL
+// needs init --replace, after which a client with the old one is refused.
 func TestCheckAndInit(t *testing.T) {
 	f := fleetOf(t, "1s", "1s")
 	r := call(t, f.env, "check")
@@ -233,10 +233,10 @@ func TestCheckAndInit(t *testing.T) {
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
 	require.Equal(t, 1, call(t, f.env, "check").code)
 	require.Empty(t, f.seal(t, 0), "check writes nothing")
-	r = call(t, f.env, "init")
+	r = call(t, f.env, "init", "--force")
 	require.Equal(t, 0, r.code)
-	require.Contains(t, r.err, "it is not new but has lost its data")
-	require.Contains(t, call(t, f.env, "init").out, "some are in quarantine and do not vote yet")
+	require.Contains(t, r.err, "it has lost its data")
+	require.Contains(t, call(t, f.env, "init", "--force").out, "some are in quarantine and do not vote yet")
 	require.Equal(t, 1, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "check").code)
 	require.Equal(t, 78, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "init").code)
 	require.Equal(t, 0, call(t, append(slices.Clone(f.env), "REDLOCK_MAX_TTL=2s"), "init", "--replace").code)

@@ -4,7 +4,7 @@ package cli
 var examples = map[string][]helpRow{
 	"redlock": {
 		{"redlock demo", "See the lock at work. This needs no server."},
-		{"export REDLOCK_NODES=localhost:6379; redlock init", "List your servers, and initialize them once."},
+		{"export REDLOCK_NODES=localhost:6379; redlock init", "List your servers, and wait until they grant locks."},
 		{"redlock run backup -- ./backup.sh", "Run a command on one host at a time."},
 	},
 	"demo": {
@@ -46,7 +46,7 @@ var examples = map[string][]helpRow{
 		{"redlock reset nightly --yes", "Let a job with --once-per run again before its period is over."},
 	},
 	"init": {
-		{"redlock init --nodes redis1:6379,redis2:6379,redis3:6379", "Prepare three new servers."},
+		{"redlock init --nodes redis1:6379,redis2:6379,redis3:6379", "Prepare three servers, and wait until they vote."},
 		{"redlock init --replace --max-ttl 1m", "Change the max TTL. All clients then need the new value."},
 	},
 	"reconfigure": {

@@ -5,28 +5,29 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// initCmd seals new nodes, so that they vote without a quarantine.
+// initCmd seals the nodes, and waits until they vote.
 type initCmd struct {
 	Replace bool     `help:"Replace the seals, to add servers or to change --max-ttl, --cache-mode or --best-effort. Give the new values. All leases end, and no lock is granted for 12 seconds or more. To move to other or fewer servers, use reconfigure. One server that is shut down for good needs neither command: list an empty server in its place." xor:"how"`
-	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
+	Force   bool     `help:"Skip the wait if no server has a seal. Use it only on servers that you have just made, as in a test: after a restart or a flush it lets two processes hold the same lock." xor:"how"`
 	Retire  []string `help:"Take a server out of use for good, although it keeps running. Clients that still list this server are refused as soon as it answers them, until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
-
-// startupScriptWarning warns against running init routinely.
-const startupScriptWarning = "Do not put init in a startup script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold the same lock."
 
 // noSealsInTestMode is what init and check --seal print in test mode.
 const noSealsInTestMode = "nothing to do: the test mode needs no seal, and none was written"
 
 // Help returns the text that kong adds to the command's description.
-func (c *initCmd) Help() string { return "Run it once, by hand. " + startupScriptWarning }
+func (c *initCmd) Help() string {
+	return "A new server looks like one that has just lost its locks, so the wait lasts one quarantine: by default 12 seconds, or 24 where servers can fail over. " +
+		"If the servers vote already, init returns at once, so it is safe in any start or deploy script. " +
+		"New servers must all vote; later a quorum is enough. If they do not after one quarantine, init fails with the cause."
+}
 
 // Run is called by kong to execute the command.
 func (c *initCmd) Run(a *app) error {
@@ -41,24 +42,29 @@ func (c *initCmd) Run(a *app) error {
 	defer l.Close()
 
 	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) {
-		if c.Replace {
+		switch {
+		case c.Replace:
 			return change.Reseal(ctx, nodeset.Of(l))
+		case c.Force:
+			return change.InitForce(ctx, nodeset.Of(l))
 		}
-		return change.Init(ctx, nodeset.Of(l), c.Force)
+		return change.Init(ctx, nodeset.Of(l), func(left time.Duration) {
+			fmt.Fprintf(a.stderr, "redlock: waiting %v until the nodes have left their quarantine\n", max(time.Second, left.Round(time.Second)))
+		})
 	})
-	// Some nodes may have been sealed even if init has failed, so warn first.
-	a.warnOfSkippedQuarantine(outcome.Young)
 
-	// A node that has lost its data is no failure, since it votes again after its quarantine.
-	if errors.Is(err, redlock.ErrQuarantined) {
+	// --force waits for no quarantine, so a node that has lost its data is no failure.
+	if c.Force && errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err)
-		fmt.Fprintln(a.stderr, "redlock: notice:", startupScriptWarning)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
+	if outcome.NotVoting != nil {
+		fmt.Fprintln(a.stderr, "redlock: warning: locks are granted, but some nodes do not vote:", outcome.NotVoting)
+	}
 	if a.flags.TestMode {
 		fmt.Fprintln(a.stdout, noSealsInTestMode)
 		return nil
@@ -68,23 +74,12 @@ func (c *initCmd) Run(a *app) error {
 	if outcome.Idle {
 		text = "nothing to do: the nodes are already initialized"
 	}
-	// A user who locks next should know that the lock may have to wait.
-	if hasQuarantine(a.ctx, l) {
-		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, and redlock check says for how long"
-	}
-	if outcome.Idle {
-		text += ". " + startupScriptWarning
+	// After these two flags, a user who locks next should know that the lock may have to wait.
+	if skipsWait := c.Replace || c.Force; skipsWait && hasQuarantine(a.ctx, l) {
+		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, as redlock init without this flag does"
 	}
 	fmt.Fprintln(a.stdout, text)
 	return nil
-}
-
-// warnOfSkippedQuarantine warns that init has skipped the quarantine of these nodes, whose servers have just started.
-func (a *app) warnOfSkippedQuarantine(nodes []string) {
-	if len(nodes) > 0 {
-		fmt.Fprintf(a.stderr, "redlock: warning: %s started less than a quarantine ago: if locks were held there before, two processes may now hold the same lock; %s\n",
-			strings.Join(nodes, ", "), change.YoungAdvice)
-	}
 }
 
 // hasQuarantine reports whether a node is known to be in quarantine.

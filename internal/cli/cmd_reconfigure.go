@@ -86,7 +86,8 @@ func (a *app) change(command func(context.Context) (change.Outcome, error)) (cha
 		if by.signal == syscall.SIGINT {
 			a.interrupt = groupInterrupted
 		}
-		err = &rewordedError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
+		cancelled, ended := context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")"
+		err = &rewordedError{strings.NewReplacer("redlock: "+cancelled, ended, cancelled, ended).Replace(err.Error()), err}
 	}
 	return outcome, err
 }

@@ -169,7 +169,7 @@ func TestReconfigure_HandlesDeadNodesAndMovesBack(t *testing.T) {
 func TestChangesWithNothingToDo(t *testing.T) {
 	f := longFleet(t)
 	list := strings.Join(f.addrs(), ",")
-	require.Equal(t, said{0, "nothing to do: the nodes are already initialized. " + startupScriptWarning + "\n", ""}, call(t, f.env, "init"))
+	require.Equal(t, said{0, "nothing to do: the nodes are already initialized\n", ""}, call(t, f.env, "init"))
 	require.Contains(t, call(t, f.env, "reconfigure", "--undo", "--from", list, "--to", list).out, "nothing to undo")
 	for _, begins := range []string{"the new list is active", "nothing to do"} {
 		require.Regexp(t, "^"+begins, call(t, f.envWithList("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)

@@ -68,7 +68,7 @@ func TestProgressOnATerminal(t *testing.T) {
 	testmain.Long(t)
 	_, addr := usedServer(t, 20_000, 50*time.Millisecond)
 	c := newShell(t, &fleet{env: []string{"REDLOCK_NODES=" + addr, "REDLOCK_NODE_TIMEOUT=2s", "TERM=xterm"}})
-	c.types("$redlock init; echo status $?\n")
+	c.types("$redlock init --force && $redlock ls; echo status $?\n")
 	c.sees("redlock: scanning: ")
 	c.sees("status 0")
 	c.types("$redlock ls --json; echo status $?\n")

@@ -71,7 +71,7 @@ func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
 		line, says string
 		walks      int
 	}{
-		{"init", "sealed", 1},
+		{"init --force", "sealed", 0},
 		{"check --scan-for 0s", `also sealed for the prefix "lock:x:"`, 1},
 		{"run backup --once-per 1h -- echo ran", "ran", 0},
 		{"ls --jobs", "backup", 1},

@@ -251,7 +251,7 @@ func initAfterEviction(t *testing.T, client func(cache, ...redlock.Option) *redl
 		c.SetMaxMemory(1<<20, "allkeys-lru")
 		c.EvictAll()
 		rival := client(c)
-		require.NoError(c.t, rival.InitForce(c.t.Context()))
+		require.NoError(c.t, rival.Init(c.t.Context()))
 		return c.secondHolder(rival, held)
 	})
 }

@@ -182,6 +182,21 @@ func scenarioInitTrusts(t *testing.T) string {
 	})
 }
 
+// scenarioInitSkips: a start script runs init after every node has lost a lock that is still held.
+func scenarioInitSkips(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, b *redlock.Locker) string {
+		lease, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+		for _, m := range mems {
+			m.Flush()
+		}
+
+		require.NoError(t, b.Init(t.Context()))
+		return secondHolder(t, b, lease)
+	})
+}
+
 // scenarioValidity lets a lease without renewal run out, on nodes with the given
 // clock rate and delay, and tries to take its name while it is believed alive.
 func scenarioValidity(t *testing.T, rate float64, delay time.Duration) string {

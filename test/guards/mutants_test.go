@@ -52,7 +52,8 @@ var mutantCases = []mutantCase{
 	{m: "SealEarly", hazard: "H21", name: "sealed before every node was asked", scenario: scenarioSealEarly},
 	{m: "SameServer", hazard: "H17", name: "one server, two votes", scenario: scenarioSameServer},
 	{m: "Evicting", hazard: "H14", name: "what a server evicted counts for nothing", scenario: scenarioEvicting},
-	{m: "InitTrusts", hazard: "H10", name: "Init with one seal present skips quarantine", scenario: scenarioInitTrusts},
+	{m: "InitTrusts", hazard: "H10", name: "InitForce with one seal present skips quarantine", scenario: scenarioInitTrusts},
+	{m: "InitSkips", hazard: "H10", name: "Init takes flushed servers for new", scenario: scenarioInitSkips},
 	{m: "UndoGranted", hazard: "H1", name: "undone only where it was granted", scenario: scenarioUnheardGrant},
 	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", scenario: scenarioHeldStays},
 	{m: "SendsAfterEnd", hazard: "H3", name: "what is queued goes out after the end", scenario: scenarioResumedAfterRelease},
@@ -369,7 +370,7 @@ var mutantCases = []mutantCase{
 	{m: "RefreshCompletes", hazard: "H14", name: "a refreshed seal hides the loss of the ledger", scenario: scenarioLedgerEvictedBeforeRefresh},
 	{m: "QuarantineEvicted", hazard: "H14", name: "an eviction ends a quarantine", scenario: scenarioCacheEvictsQuarantine},
 	{m: "RefreshEndsQuarantine", hazard: "H14", name: "a refreshed seal ends an evicted quarantine", scenario: scenarioRefreshInEvictedQuarantine},
-	{m: "InitTrustsCache", hazard: "H14", name: "Init takes a server that evicted its seal for new", scenario: scenarioInitAfterEviction},
+	{m: "InitSkips", hazard: "H14", name: "Init takes a server that evicted its seal for new", scenario: scenarioInitAfterEviction},
 	{m: "HeirLostLedger", hazard: "H14", name: "a handover hides the loss of the ledger", scenario: scenarioHeirEvictsLedger},
 	{m: "ColdLedger", hazard: "H14", name: "an idle client lets the ledger be evicted", scenario: scenarioIdleLedger},
 	{m: "CounterEvicted", hazard: "H14", name: "an evicted counter is ahead of the clock", scenario: scenarioFreshCounterEvicted},
@@ -397,7 +398,7 @@ var moreStories = []mutantCase{
 	{m: "UnbackedRenewal", name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},
 	{m: "UnbackedRenewal", name: "an Extend is shorter than what is left", scenario: scenarioShortExtend},
 	{m: "UnbackedRenewal", name: "a lease had ended on an old master before that stood down", scenario: scenarioAnyHeir},
-	{m: "InitTrustsCache", name: "Init of the default mode follows an evicted seal", scenario: scenarioDefaultInitAfterEviction},
+	{m: "InitSkips", name: "Init of the default mode follows an evicted seal", scenario: scenarioDefaultInitAfterEviction},
 	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 

@@ -523,8 +523,8 @@ func playHeldMutex(byValue bool, call func(*redsync.Mutex) (bool, error)) func(*
 
 func adminCalls() []answerCall {
 	return []answerCall{
-		{name: "Init", play: playInit((*redlock.Locker).Init)},
-		{name: "InitForce", play: playInit((*redlock.Locker).InitForce)},
+		{name: "Init", play: playInit((*redlock.Locker).Init, time.Minute)}, // no quarantine is longer
+		{name: "InitForce", play: playInit((*redlock.Locker).InitForce, 0)},
 		{name: "Seal", play: playSeal},
 		{name: "Check", play: playCheck},
 		{name: "Reseal", play: playChange(func(p *play, l *redlock.Locker) error { return l.Reseal(p.ctx) }, redlock.WithMaxTTL(5*time.Second))},
@@ -552,11 +552,11 @@ func (p *play) forgetAll() *redlock.Locker {
 	return p.exposed()
 }
 
-func playInit(initialise func(*redlock.Locker, context.Context) error) func(*testing.T, *play) {
+func playInit(initialise func(*redlock.Locker, context.Context) error, waits time.Duration) func(*testing.T, *play) {
 	return func(t *testing.T, p *play) {
 		l := p.forgetAll()
 		var err error
-		p.run(eachNode, func() { err = initialise(l, p.ctx) })
+		p.run(eachNode+waits, func() { err = initialise(l, p.ctx) })
 
 		if p.isComplete(err) {
 			p.recover()

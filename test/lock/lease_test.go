@@ -418,7 +418,6 @@ func TestWithMinHold_LeavesNoKeyAndNoWarning(t *testing.T) {
 			inCase(t, mode+" "+window.String(), setup{nodes: 1, delay: time.Millisecond, opts: opts}, func(t *testing.T, w *world) {
 				first, second := locktest.NewListHost(t, w.list(), w.opts...), locktest.NewListHost(t, w.list(), w.opts...)
 				require.NoError(t, first.InitForce(w.ctx))
-				atStart := first.Said() // Init warns of a server that has just started
 				try := func(host *locktest.ListHost) (*redlock.Lease, error) {
 					return host.TryAcquire(w.ctx, "message:7", redlock.WithTTL(window), redlock.WithMinHold(window))
 				}
@@ -436,7 +435,7 @@ func TestWithMinHold_LeavesNoKeyAndNoWarning(t *testing.T) {
 				for _, key := range w.mems[0].Keys() {
 					require.NotContains(t, key, "message:7")
 				}
-				require.Equal(t, atStart, first.Said()+second.Said())
+				require.Empty(t, first.Said()+second.Said())
 			})
 		}
 	}

@@ -56,7 +56,7 @@ var changeChecks = []check{
 	{model: "change", scope: "an idle undo is taken for a list", defines: narrowed(misundo, "MISTAKES=2"), breaks: true},
 	{model: "change", scope: "a move, with leases", defines: leases},
 	{model: "change", scope: "a majority of the old list forgets", defines: history("GROW", "RUNS=1 OPERATORS=1 MAJORITY=1 WAY_OUT=0"), breaks: true},
-	{model: "change", scope: "init on servers that forgot", defines: narrowed(leases, "MAJORITY=1 LOSSES=3 INIT=1"), breaks: true},
+	{model: "change", scope: "init --force on servers that forgot", defines: narrowed(leases, "MAJORITY=1 LOSSES=3 INIT=1"), breaks: true},
 	{model: "change", scope: "a majority dies: the last resort", defines: history("DISJOINT", "RUNS=1 OPERATORS=1 MAJORITY=1 LOSSES=2 FAULTS=4"), breaks: true},
 }
 

@@ -66,7 +66,7 @@ mtype = {
 #define LEASES 0    /* 1: clients acquire the lock, and quarantines pass */
 #endif
 #ifndef INIT
-#define INIT 0      /* 1: somebody runs init on A whenever all its nodes are empty */
+#define INIT 0      /* 1: somebody runs init --force on A whenever all its nodes are empty */
 #endif
 #ifndef MISTAKES
 #define MISTAKES 0  /* 1: a move or an undo may name an old list that clients were never given; 2: they get it from an idle undo */
@@ -534,7 +534,7 @@ inline acquire() {
 inline initA() {
 	a = dead;
 	eachNode(i) { add(a, i, n[i].seal != EMPTY) };
-	when(!(a & members[A]), printf("init seals the nodes of A\n"); eachNode(i) { when(in(i, members[A]), put(NOBODY, IN_FORCE, A, 0, 0, 0)) })
+	when(!(a & members[A]), printf("init --force seals the nodes of A\n"); eachNode(i) { when(in(i, members[A]), put(NOBODY, IN_FORCE, A, 0, 0, 0)) })
 }
 
 inline setUp() {

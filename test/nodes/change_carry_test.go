@@ -509,7 +509,6 @@ func TestUnderTheEmptyPrefixOnlyARecordShowsATicket(t *testing.T) {
 			mems[0].Put(fmt.Sprint("session:", i), "01900000-0000-7000-8000-000000000000", time.Hour)
 		}
 		was, cached := locktest.OverMem(t, mems, bare, locktest.NoLog), locktest.OverMem(t, mems, bare, locktest.NoLog, redlock.WithCacheMode())
-		require.ErrorContains(t, was.Init(t.Context()), "if they are not locks of this library, use Locker.InitForce")
 		require.NoError(t, was.InitForce(t.Context()))
 		_, token := ticketFor(t, was, "x", time.Hour)
 		err := cached.Reseal(t.Context())

@@ -267,8 +267,8 @@ func TestAChangeWithNothingToDo(t *testing.T) {
 			return did.Idle
 		}
 
-		require.True(t, isIdle(change.Init(ctx, nodeset.Of(f.Client("012", 0)), false)))
-		require.False(t, isIdle(change.Init(ctx, nodeset.Of(f.Client("678", 0)), false)))
+		require.True(t, isIdle(change.Init(ctx, nodeset.Of(f.Client("012", 0)), nil)))
+		require.False(t, isIdle(change.InitForce(ctx, nodeset.Of(f.Client("678", 0)))))
 		require.True(t, isIdle(nodeset.CommandAPIOf(f.Client("012", 0)).UndoReconfigure(ctx, f.Nodes("678"), nil)))
 		for _, idle := range []bool{false, true} {
 			require.Equal(t, idle, isIdle(nodeset.CommandAPIOf(f.Client("234", 1)).Reconfigure(ctx, f.Nodes("012"), nil)))
@@ -404,7 +404,12 @@ func TestALongQuarantineOutlastsTheNextCommand(t *testing.T) {
 		},
 		"Init": func(t *testing.T, f *fleet) (string, int) {
 			f.Forget("12")
-			require.ErrorIs(t, f.Client("012", 0).Init(t.Context()), redlock.ErrQuarantined)
+			require.NoError(t, f.Client("012", 0).Init(t.Context()))
+			return "012", 0
+		},
+		"InitForce": func(t *testing.T, f *fleet) (string, int) {
+			f.Forget("12")
+			require.ErrorIs(t, f.Client("012", 0).InitForce(t.Context()), redlock.ErrQuarantined)
 			return "012", 0
 		},
 	} {

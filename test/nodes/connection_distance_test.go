@@ -185,7 +185,7 @@ func TestHealthInspectCheckAndInit_WaitForAFarConnection(t *testing.T) {
 		}
 
 		d.each((*memnode.Node).Forget)
-		require.NoError(t, d.locker(t).InitForce(t.Context()))
+		require.NoError(t, d.locker(t).Init(t.Context()))
 	})
 }
 

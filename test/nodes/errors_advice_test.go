@@ -117,7 +117,7 @@ func TestQuarantineAdvice_OmitsTheTestModeUnlessAllNodesAreNew(t *testing.T) {
 	}
 }
 
-func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
+func TestInitForceWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*testing.T, *redlock.Locker, *redlocktest.Node)
 		warns  bool
@@ -132,11 +132,6 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 			n.Demote()
 			n.Promote()
 		}, true},
-		"seal evicted": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
-			require.NoError(t, l.InitForce(t.Context()))
-			n.SetMaxMemory(1<<20, "allkeys-lru")
-			n.EvictAll()
-		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -150,7 +145,7 @@ func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
 				require.NoError(t, l.InitForce(t.Context()))
 
 				synctest.Wait()
-				require.Equal(t, c.warns, strings.Contains(log.String(), "Init does not end a quarantine"), log.String())
+				require.Equal(t, c.warns, strings.Contains(log.String(), "InitForce does not end a quarantine"), log.String())
 			})
 		})
 	}
@@ -194,7 +189,7 @@ func TestAnErrorOfAWholeClusterIsGivenOnce(t *testing.T) {
 		f.Mems[0].Flush()
 		f.Mems[1].Flush()
 
-		err := l.Init(t.Context())
+		err := l.InitForce(t.Context())
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.Equal(t, 1, strings.Count(err.Error(), "has lost its data"), err)
 		require.Equal(t, 1, strings.Count(err.Error(), "redis+cluster://"), "the votes share an entry: %v", err)

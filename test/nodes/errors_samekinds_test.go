@@ -62,6 +62,7 @@ func errorOf[T any](_ T, err error) error { return err }
 
 var locklessCalls = map[string]locklessCall{
 	"Init":    {run: func(ctx context.Context, l *redlock.Locker) error { return l.Init(ctx) }},
+	"Force":   {run: func(ctx context.Context, l *redlock.Locker) error { return l.InitForce(ctx) }},
 	"Seal":    {run: func(ctx context.Context, l *redlock.Locker) error { return errorOf(l.Seal(ctx, 0)) }},
 	"Reseal":  {run: func(ctx context.Context, l *redlock.Locker) error { return l.Reseal(ctx) }},
 	"Health":  {func(ctx context.Context, l *redlock.Locker) error { return l.Health(ctx).Err() }, true},
@@ -257,7 +258,7 @@ func TestSeal_KeepsItsListOfNodeErrorsWhenItGainsAKind(t *testing.T) {
 }
 
 func TestInit_HasTheKindOfOneNodeThatFailsAtAnyStep(t *testing.T) {
-	for _, step := range []backend.Op{backend.Hello, backend.Keys, backend.Seal} {
+	for _, step := range []backend.Op{backend.Hello, backend.Seal} {
 		for reply, want := range map[string][]string{
 			"LOADING Redis is loading the dataset in memory":  {"ErrNoQuorum", "NodeError", "QuorumError"},
 			"NOPERM this user has no permissions to run this": {"ConfigError", "ErrConfig", "ErrDenied", "NodeError"},
@@ -267,20 +268,26 @@ func TestInit_HasTheKindOfOneNodeThatFailsAtAnyStep(t *testing.T) {
 					mems := locktest.MemNodes(3)
 					mems[0].Refuse(step, errors.New(reply))
 
-					err := locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context())
+					err := locktest.OverMem(t, mems, locktest.NoLog).InitForce(t.Context())
 					require.Equal(t, want, kindsOf(err), err)
+
+					// Init may also find the node's quarantine.
+					mems = locktest.MemNodes(3)
+					mems[0].Refuse(step, errors.New(reply))
+					err = locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context())
+					require.Equal(t, want, slices.DeleteFunc(kindsOf(err), func(kind string) bool { return kind == "ErrQuarantined" }), err)
 				})
 			})
 		}
 	}
 }
 
-func TestInit_FindsAQuorumBesideOneNodeInQuarantine(t *testing.T) {
+func TestInitForce_FindsAQuorumBesideOneNodeInQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[0].Flush()
 
-		err := locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context())
+		err := locktest.OverMem(t, mems, locktest.NoLog).InitForce(t.Context())
 		require.Equal(t, []string{"ErrQuarantined", "NodeError"}, kindsOf(err))
 	})
 }

@@ -450,26 +450,3 @@ func TestCheck_ReportsASealInAnotherDatabase(t *testing.T) {
 		}
 	}
 }
-
-func TestNodeLists_InitTakesANodeWithOnlyAListForNew(t *testing.T) {
-	const listsKey = backend.ListsPrefix + locktest.DefaultPrefix
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(3)
-		h := calm(t, "x", locktest.NodesAt(mems, 0, 1, 2))
-		time.Sleep(time.Minute)
-		require.NoError(t, h.Close())
-		for _, m := range mems {
-			for _, key := range m.Keys() {
-				if key != listsKey {
-					m.Delete(key)
-				}
-			}
-			require.Equal(t, []string{listsKey}, m.Keys())
-		}
-
-		l := locktest.OverMem(t, mems)
-		require.NoError(t, l.InitForce(t.Context()))
-		_, err := l.TryAcquire(t.Context(), "y")
-		require.NoError(t, err)
-	})
-}

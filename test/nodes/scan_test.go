@@ -316,8 +316,8 @@ func TestScan_RunsAtMostOncePerCommand(t *testing.T) {
 			return next(calls, replies)
 		})
 
-		require.NoError(t, l.InitForce(t.Context()))
-		require.EqualValues(t, 1, walks.Swap(0))
+		require.NoError(t, l.Init(t.Context()))
+		require.Zero(t, walks.Swap(0))
 
 		require.True(t, l.Check(t.Context())[0].OK)
 		require.EqualValues(t, 1, walks.Swap(0))
@@ -340,28 +340,6 @@ func TestScan_RunsAtMostOncePerCommand(t *testing.T) {
 		mems[0].Kill()
 		_, err := l.Held(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	})
-}
-
-// Init minds the keys that could be locks, and does not seal a node whose keys it could not read.
-func TestInit_RefusesANodeWithLockKeysOrAFailedScan(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mems := locktest.MemNodes(1)
-		l := locktest.OverMem(t, mems, redlock.WithKeyPrefix(""))
-		for i := range 30 {
-			mems[0].PutList(fmt.Sprint("list", i))
-		}
-		mems[0].Put(backend.SealPrefix+"other:", "v", 0)
-		mems[0].Put("z", "token", time.Minute)
-		require.ErrorContains(t, l.Init(t.Context()), `holds keys of the prefix "" ("z")`)
-
-		mems[0].Delete("z")
-		mems[0].Refuse(backend.Keys, errors.New("BUSY"))
-		require.ErrorContains(t, l.Init(t.Context()), "init needs every node to answer: mem0: scan: BUSY")
-		mems[0].Refuse(backend.Keys, os.ErrDeadlineExceeded)
-		require.ErrorIs(t, l.Init(t.Context()), redlock.ErrNoQuorum, "as for any node that does not answer")
-		mems[0].Refuse(backend.Keys, nil)
-		require.NoError(t, l.InitForce(t.Context()))
 	})
 }
 

@@ -100,7 +100,7 @@ func TestSealAcceptsASealThatAnEvictionOutdatesDuringTheCall(t *testing.T) {
 }
 
 // New nodes look like nodes that have all restarted empty.
-func TestSealDoesNotStandInForInit(t *testing.T) {
+func TestSealDoesNotStandInForInitForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.MemNodes(3), locktest.NoLog)
 		require.Equal(t, []bool{true, true, true}, sealedNow(t, l, 0))

@@ -112,7 +112,7 @@ func TestTestModeOnSentinelAndCluster(t *testing.T) {
 		require.NoError(t, err)
 		locksAtOnce(t, over("asked:", redlock.WithUnsafeTestMode()))
 
-		require.NoError(t, over("real:").Init(t.Context()))
+		require.NoError(t, over("real:").InitForce(t.Context()))
 		refusedInTestMode(t, over("real:", redlock.WithUnsafeTestMode()))
 		locksAtOnce(t, over("real:"))
 	}
@@ -131,7 +131,7 @@ func TestTestModeLeavesNothingThatLasts(t *testing.T) {
 		require.Equal(t, []map[string]string{{}, {}, {}}, lastingKeys(nodes))
 
 		production := nodes.NewLocker(t)
-		require.NoError(t, production.Init(t.Context()))
+		require.NoError(t, production.InitForce(t.Context()))
 		locksAtOnce(t, production)
 		refusedInTestMode(t, l)
 	})
@@ -154,7 +154,7 @@ func servesForAMinute(t *testing.T, nodes *redlocktest.Nodes) {
 func TestTestModeRefusesARealDeployment(t *testing.T) {
 	initialised := func(opts ...redlock.Option) func(*testing.T, *redlocktest.Nodes) {
 		return func(t *testing.T, nodes *redlocktest.Nodes) {
-			require.NoError(t, nodes.NewLocker(t, opts...).Init(t.Context()))
+			require.NoError(t, nodes.NewLocker(t, append(opts, locktest.NoLog)...).Init(t.Context()))
 		}
 	}
 	askedOnce := func(t *testing.T, nodes *redlocktest.Nodes, opts ...redlock.Option) {
@@ -242,7 +242,7 @@ func TestTestMode_StaysRefusedWhenTheOnlySealedServerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(3)
 		production := nodes.NewLocker(t)
-		require.NoError(t, production.Init(t.Context()))
+		require.NoError(t, production.InitForce(t.Context()))
 		require.NoError(t, production.Close())
 		nodes.At(1).Forget()
 		nodes.At(2).Forget()

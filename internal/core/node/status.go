@@ -228,12 +228,12 @@ func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(p *Pipeline, now clock.Moment) time.Duration { return p.trust.UnprovenFor(r, now) })
 }
 
-// FormatSeal is [trust.State.FormatSeal], for a seal that is written outside the pipeline, as by Init.
+// FormatSeal is [trust.State.FormatSeal], for a seal that is written outside the pipeline, as by InitForce.
 func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
 	return guarded(v, func(p *Pipeline, _ clock.Moment) string { return p.trust.FormatSeal(s, at, replid) })
 }
 
-// RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from Init.
+// RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from InitForce.
 func (v *Voter) RecordSeal(r *backend.Reply) {
 	v.change(func(p *Pipeline) {
 		p.readSealReply(p.trust.ReadManualSeal, r, clock.Quick(v.clock))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -66,13 +65,12 @@ func (w *walk) readLedgers(ctx context.Context) error {
 	return w.ReadLedgers(ctx, w.sealSites, func(at *node.Voter, keys []string) error {
 		var hits []hit
 		for _, key := range keys {
-			excluded := w.Locks && strings.HasPrefix(key, backend.OwnKeys)
-			if backend.GlobMatches(w.Glob, key) && !excluded {
+			if backend.GlobMatches(w.Glob, key) {
 				hits = append(hits, hit{at, key})
 			}
 		}
 
-		w.deliver(hits, nil, len(keys))
+		w.deliver(hits, len(keys))
 		return nil
 	})
 }

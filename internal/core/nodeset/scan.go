@@ -18,15 +18,13 @@ import (
 )
 
 // This file has the only code that reads a server's whole keyspace, which other applications may make arbitrarily
-// large. It serves the listing of locks and jobs, Init, Check and the changes of the nodes.
+// large. It serves the listing of locks and jobs, Check and the changes of the nodes.
 
 // Search selects the keys of a [Set.Scan], and receives them.
 type Search struct {
 	// Glob is the pattern for the keys, without a bucket's hash tag. See [backend.GlobMatches] and
 	// [backend.GlobEscape].
 	Glob string
-	// Locks skips the keys whose name or type shows that they are not locks.
-	Locks bool
 	// Peek is optional. It returns a script that reads a key, or nil. The scan sets its Keys and runs it on
 	// its own connection. Such a key is not passed to Found; Peeked gets it instead, if the script returns a text.
 	Peek   func(at *node.Voter, key string) *backend.Evaluation
@@ -328,12 +326,11 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	}
 
 	var hits []hit
-	var typeReads, peeks []backend.Call
+	var peeks []backend.Call
 	var peeked []hit
 	for _, key := range page[0].Values {
 		h := w.locate(key)
-		excluded := w.Locks && strings.HasPrefix(h.key, backend.OwnKeys)
-		if h.at == nil || excluded {
+		if h.at == nil {
 			continue
 		}
 
@@ -345,15 +342,8 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 		}
 
 		hits = append(hits, h)
-		if w.Locks {
-			typeReads = append(typeReads, backend.Call{Op: backend.ReadType, Key: key})
-		}
 	}
 
-	types, err := exchange(conn, typeReads...)
-	if err != nil {
-		return nil, err
-	}
 	refusal, err = w.peek(conn, peeked, peeks)
 	if refusal != nil || err != nil {
 		return refusal, err
@@ -363,7 +353,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	w.cursor = page[0].Value
 	w.done = page[0].Value == ""
 	w.failingSince = time.Time{}
-	w.deliver(hits, types, backend.PageKeys)
+	w.deliver(hits, backend.PageKeys)
 	return nil, nil
 }
 
@@ -410,14 +400,12 @@ func (w *walk) locate(key string) hit {
 	return hit{at: w.owners.Bucket(k), key: rest}
 }
 
-// deliver passes the keys of a page to Found. If types is not nil, it skips the keys whose type is known to be neither
-// that of an exclusive lock (string) nor that of a shared lock (zset). examined is the size of the page.
-func (sc *scan) deliver(hits []hit, types []backend.Reply, examined int) {
+// deliver passes the keys of a page to Found. examined is the size of the page.
+func (sc *scan) deliver(hits []hit, examined int) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for i, h := range hits {
-		wanted := types == nil || slices.Contains([]string{"string", "zset", ""}, types[i].Type)
-		if sc.err == nil && wanted {
+	for _, h := range hits {
+		if sc.err == nil {
 			sc.err = sc.Found(h.at, h.key)
 		}
 	}

@@ -13,7 +13,7 @@
 //	v1|mode|N|max TTL ms|db|at ms|replid
 //
 // where N is the number of nodes, and "at" is the wall time of the client that wrote the seal, or 0 if clients need not
-// wait, as after Init. N is written as N@version once the deployment has moved to a new list. In a Cluster the field
+// wait, as after InitForce. N is written as N@version once the deployment has moved to a new list. In a Cluster the field
 // db is c64/votes, whatever the database: the numbers of buckets and of votes over which locks are spread. A
 // plus sign before the time means that a term, the failover epoch of the master, was written with the seal.
 //

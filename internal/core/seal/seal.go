@@ -43,7 +43,7 @@ func HasQuarantine(mode string) bool { return mode == Strict || mode == Cache }
 // Seal is a parsed seal.
 type Seal struct {
 	Spec
-	At     time.Duration // its writer's wall time since the Unix epoch; 0 if clients need not wait, as after Init
+	At     time.Duration // its writer's wall time since the Unix epoch; 0 if clients need not wait, as after InitForce
 	Replid string
 	Termed bool // the master's failover epoch (its term) was written with it, in a separate key
 }

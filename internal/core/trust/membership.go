@@ -40,7 +40,7 @@ type Membership struct {
 	// What the program does (use.go).
 	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
 	isIdle         atomic.Bool  // the Locker was found idle, and the program has not used it since
-	manualSeals    atomic.Int32 // Init and changes (Reseal, Reconfigure, Retire) in progress
+	manualSeals    atomic.Int32 // InitForce and changes (Reseal, Reconfigure, Retire) in progress
 
 	// These only choose the words of errors and notices.
 	wasInUse atomic.Bool // a node has voted, or has shown a seal that this client did not write

@@ -13,8 +13,8 @@ import (
 // This file says why a node is in quarantine, and what the reader of the error can do. State.quarantined puts both into
 // the error. Nothing here decides a vote.
 //
-// No advice names Init. A request for a lock has begun the quarantine, which Init does not end, and after a restart
-// Init would allow two holders. So would the test mode, which is named only to a Go test.
+// No advice names InitForce, which would allow two holders after a restart. So would the test mode, which is named only
+// to a Go test.
 
 // reason is why this client found that the node needs a new seal.
 type reason struct {

@@ -120,7 +120,7 @@ func (n *State) ReadSealReply(r *backend.Reply, now clock.Moment) (hasFailed boo
 	return true
 }
 
-// ReadManualSeal is [State.ReadSealReply] for a Seal call that an operator has made, as with Init. That call may have
+// ReadManualSeal is [State.ReadSealReply] for a Seal call that an operator has made, as with InitForce. That call may have
 // overwritten a foreign seal.
 func (n *State) ReadManualSeal(r *backend.Reply, now clock.Moment) (hasFailed bool) {
 	hasFailed = n.ReadSealReply(r, now)

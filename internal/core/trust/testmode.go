@@ -28,7 +28,7 @@ const (
 )
 
 // isBegunWithin reports whether the seal was written by a lock request, and its quarantine ended less than span ago.
-// Init writes no timestamp, and a client that outlasts the quarantine clears it.
+// InitForce writes no timestamp, and a client that outlasts the quarantine clears it, as Init does.
 func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {
 	return seal.HasQuarantine(s.Mode) && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+span
 }

@@ -39,7 +39,7 @@ func (m *Membership) mayRewriteSeal() bool {
 	return m.letsStatesSeal() && m.settings.HasQuarantine()
 }
 
-// letsStatesSeal reports whether sealing is enabled, and no Init or change of the nodes or settings is in progress.
+// letsStatesSeal reports whether sealing is enabled, and no InitForce or change of the nodes or settings is in progress.
 func (m *Membership) letsStatesSeal() bool {
 	return m.sealingEnabled.Load() && m.manualSeals.Load() == 0
 }

@@ -22,7 +22,7 @@ func TestPassWritesNothingAfterTheContextEnds(t *testing.T) {
 		settings := nodeset.Settings{Mode: seal.Strict, Prefix: "lock:", MaxTTL: time.Second, Timeout: time.Second, Clock: clock.System(), Majority: 1}
 		set := nodeset.New([]nodeset.Site{{Dialer: mem.Dialer(), Where: "mem"}}, settings, func(*node.Voter, node.Event) {})
 		defer set.Close()
-		_, err := Init(t.Context(), set, false)
+		_, err := InitForce(t.Context(), set)
 		require.NoError(t, err)
 		before, _, _ := mem.Get(set.Deployment.SealKey)
 

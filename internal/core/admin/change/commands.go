@@ -68,10 +68,10 @@ func Retire(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
-	Waiting  bool // Init has left a node that does not vote until a quarantine is over
+	Waiting  bool // InitForce has left a node that does not vote until a quarantine is over
 
-	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
-	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode, or undo a change
+	NotVoting error    // the errors of the minority that Init has left without a vote, or nil
+	Evicting  []string // a warning for each node whose evictions would cause quarantines in the Set's mode, or undo a change
 }
 
 // runChange runs a command. If the command fails midway, the error describes the state that it has left.

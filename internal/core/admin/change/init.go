@@ -6,159 +6,162 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file implements Locker.Init, which lets new nodes vote without a quarantine. A node that has lost its data looks
-// just like a new one, so Init skips the quarantine only if nothing shows an earlier use.
+// This file implements Locker.Init and Locker.InitForce. Nodes that have all lost their data look just like new ones. So
+// Init writes no seal itself: it lets the pipelines seal as for an acquire, and waits for the votes (init_wait.go).
+// Only InitForce takes the caller's word that the nodes are new.
 
-// ConcurrentInitWait is how long Init waits when only some nodes have a seal, in case another Init is sealing the rest.
-// The time for that Init's round trips is added. After that, a node without a seal is taken to have lost its data.
+// ConcurrentInitWait is how long InitForce waits when only some nodes have a seal, in case another one is sealing the
+// rest. The time for that call's round trips is added. After that, a node without a seal is taken to have lost its data.
 const ConcurrentInitWait = time.Second
 
-// initSteps is the number of round trips that one attempt of Init may take, including connecting.
+// initSteps is the number of round trips that one attempt of InitForce may take, including connecting.
 const initSteps = 12
 
-// Init seals the nodes that have no seal. If no node has one, they can vote at once. But unless force is set, Init then
-// refuses nodes that have keys with the prefix, and quarantines those that may have evicted a seal. If only some lack a
-// seal, Init quarantines them and returns an error.
+// Init has the nodes sealed that need it, and waits until they vote. Before it waits, it passes the remaining
+// quarantine to announce. A new list needs every node, and one that is in use only a quorum.
 //
 // Init returns the Outcome for the caller to log or print, also with an error.
-func Init(ctx context.Context, s *nodeset.Set, force bool) (Outcome, error) {
-	var outcome Outcome
-	err := initAll(ctx, s, force, &outcome)
-	return outcome, err
+func Init(ctx context.Context, s *nodeset.Set, announce func(left time.Duration)) (outcome Outcome, err error) {
+	if s.Deployment.Mode == seal.Test {
+		return initInTestMode(ctx, s)
+	}
+	//mutant:InitSkips return InitForce(ctx, s)
+
+	// A program that calls Init at every start must still start while a minority is down.
+	hellos, err := survey(ctx, s, "init", nil)
+	isInUse := showsOwnSettings(s, hellos)
+	_, isOutage := errtype.As[*unansweredError](err)
+	canSpare := isOutage && isInUse && fewestVotes(s, hellos) >= s.Majority
+	if err != nil && !canSpare {
+		return outcome, err
+	}
+
+	kinds, err := readSeals(s, hellos)
+	if err != nil {
+		return outcome, err
+	}
+	outcome.Evicting = evictionWarnings(s, hellos)
+	outcome.Idle = !slices.Contains(kinds, seal.Missing) && !slices.Contains(kinds, seal.Stale)
+
+	need := len(s.Voters)
+	if isInUse {
+		need = s.Majority
+	}
+	answers, err := awaitVotes(ctx, s, need, func(left time.Duration) {
+		outcome.Idle = false
+		announce(left)
+	})
+	if err != nil {
+		return outcome, err
+	}
+
+	if err := requireVotes(s, answers, need); err != nil {
+		return outcome, err
+	}
+	outcome.NotVoting = nodeErrors(s, answers).ErrorOrNil()
+	return outcome, nil
 }
 
-// initAll implements Init. It reads the seals until they settle, since several hosts may run Init at once.
-func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) error {
+// InitForce lets a list in which no node has a seal vote at once. If only some nodes lack one, it begins their
+// quarantine and returns an error. It waits for no quarantine.
+//
+// InitForce returns the Outcome for the caller to log or print, also with an error.
+func InitForce(ctx context.Context, s *nodeset.Set) (outcome Outcome, err error) {
 	if s.Deployment.Mode == seal.Test {
-		outcome.Idle = true
 		return initInTestMode(ctx, s)
 	}
 
+	err = skipQuarantine(ctx, s, &outcome)
+	if !errors.Is(err, errPartlySealed) {
+		return outcome, err
+	}
+
+	answers, err := sealAndAskVotes(ctx, s)
+	if err != nil {
+		return outcome, err
+	}
+	return outcome, nodeErrors(s, answers).ErrorOrNil()
+}
+
+// errPartlySealed reports that some nodes have a seal, and others have none.
+var errPartlySealed = errors.New("only some nodes have a seal")
+
+// skipQuarantine seals a list in which no node has a seal, without a quarantine. It reads the seals until they settle,
+// since several hosts may do this at once.
+func skipQuarantine(ctx context.Context, s *nodeset.Set, outcome *Outcome) error {
 	// The pipelines would seal the new nodes first, with a quarantine.
 	defer beginManualSeal(s)()
 
 	begin := clock.Quick(s.Clock).Mono
 	for first := true; ; first = false {
-		hellos, unsealed, err := findUnsealed(ctx, s)
+		hellos, err := survey(ctx, s, "init", nil)
+		if err != nil {
+			return err
+		}
+		kinds, err := readSeals(s, hellos)
 		if err != nil {
 			return err
 		}
 		outcome.Evicting = evictionWarnings(s, hellos)
 
+		var unsealed []int
+		for i, kind := range kinds {
+			if kind == seal.Missing {
+				unsealed = append(unsealed, i)
+			}
+		}
+
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(unsealed) == 0:
-			outcome.Idle = first // otherwise a concurrent Init has just sealed them
-			outcome.Waiting = needsWait(s, hellos)
+			outcome.Idle = first // otherwise a concurrent call has just sealed them
+			isQuarantined := slices.ContainsFunc(hellos, func(a node.Answer) bool { return a.Reply.Quarantined })
+			needsWait := isQuarantined || slices.Contains(kinds, seal.Stale) // a stale seal is replaced, with a quarantine
+			outcome.Waiting = needsWait && s.Deployment.HasQuarantine()
 			return nil
 		case len(unsealed) == len(hellos): //mutant:InitTrusts true
 			// Only a list without any seal counts as new. Even one seal shows an earlier use, so the other nodes may
 			// have lost locks. If another client writes a seal first, the loop reads the nodes again.
-			err = initNew(ctx, s, unsealed, hellos, force, outcome)
+			err = writeOpenSeals(ctx, s, unsealed, hellos)
 			if !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}
 		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
-			select {
-			case <-time.After(10 * time.Millisecond): // polling interval
-			case <-ctx.Done(): // reported by the next findUnsealed
-			}
+			s.Pause(ctx, 10*time.Millisecond) // the next survey reports the end of ctx
 		default:
-			return initWithQuarantine(ctx, s, unsealed, hellos)
+			return errPartlySealed
 		}
 	}
 }
 
 // initInTestMode writes nothing, and fails if acquiring a lock would.
-func initInTestMode(ctx context.Context, s *nodeset.Set) error {
+func initInTestMode(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 	if _, err := survey(ctx, s, "init", nil); err != nil {
-		return err
+		return Outcome{}, err
 	}
-	return s.Deployment.ForeignError()
+	return Outcome{Idle: true}, s.Deployment.ForeignError()
 }
 
-// findUnsealed reads all seals, and returns the answers and the sites that have no seal. A foreign seal is an error.
-func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, unsealed []int, err error) {
-	hellos, err = survey(ctx, s, "init", nil)
-	if err != nil {
-		return nil, nil, err
-	}
-
+// readSeals returns the kind of seal in each answer to a Hello that has no error. A foreign seal is an error.
+func readSeals(s *nodeset.Set, hellos []node.Answer) (kinds []seal.Kind, err error) {
 	for i, a := range hellos {
+		if a.Err != nil {
+			continue
+		}
+
 		spec := s.SealSites[i].Spec()
-		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
-		case seal.Foreign:
-			return nil, nil, s.Deployment.RecordForeign(i, spec, got, a.Reply.Seal)
-		case seal.Missing:
-			unsealed = append(unsealed, i)
-		case seal.Stale, seal.Ours: // a pipeline replaces a stale seal, with a quarantine
+		kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid)
+		if kind == seal.Foreign {
+			return nil, s.Deployment.RecordForeign(i, spec, got, a.Reply.Seal)
 		}
+		kinds = append(kinds, kind)
 	}
-	return hellos, unsealed, nil
-}
-
-// initNew seals a list in which no node has a seal. Unless force is set, it refuses nodes that may have locks, and
-// begins a quarantine on a server that may have evicted its seal. It returns errSealedMeanwhile if it loses a race.
-func initNew(ctx context.Context, s *nodeset.Set, unsealed []int, hellos []node.Answer, force bool, outcome *Outcome) error {
-	if !force {
-		if err := requireNoKeys(ctx, s); err != nil {
-			// The keys may be locks of a client that has sealed the nodes during the scan.
-			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(unsealed) {
-				return errSealedMeanwhile
-			}
-			return err
-		}
-	}
-
-	err := writeSeals(ctx, s, "init", unsealed, func(i int) backend.Call {
-		site := s.SealSites[i]
-		r := hellos[i].Reply
-
-		// A server that has evicted its seal looks new, although its locks may still be held.
-		if !force && mayHaveEvictedSeal(s, r) { //mutant:InitTrustsCache false
-			return backend.Call{Value: site.FormatSeal(site.Spec(), clock.Read(s.Clock).Wall, r.Replid), TTL: clock.CeilMillis(site.Quarantine())}
-		}
-
-		// The time 0 tells clients not to wait.
-		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
-	})
-
-	// After a lost race this call may still have written some of the seals, so the warnings apply.
-	if err == nil || errors.Is(err, errSealedMeanwhile) {
-		outcome.Young = youngNodes(s, hellos, force)
-		outcome.Waiting = !force && slices.ContainsFunc(hellos, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
-	}
-	return err
-}
-
-// initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names
-// these nodes if the seals were written.
-func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, hellos []node.Answer) error {
-	q := quarantineAfter(s, hellos)
-	err := writeSeals(ctx, s, "init", nodes, func(i int) backend.Call {
-		site := s.SealSites[i]
-		// Clients wait for the site's usual quarantine from the seal's time, so a longer one needs a later time.
-		at := clock.Read(s.Clock).Wall + q - site.Quarantine()
-		return backend.Call{Value: site.FormatSeal(site.Spec(), at, hellos[i].Reply.Replid), TTL: clock.CeilMillis(q)}
-	})
-	// A lost race is no failure, since the pipelines seal with the same quarantine.
-	if err != nil && !errors.Is(err, errSealedMeanwhile) {
-		return err
-	}
-
-	var failed failures
-	for _, i := range nodes {
-		failed.add(s, i, "init", &diag.Quarantined{
-			Left: q, Why: "it had no seal while others have one, so it is not new but has lost its data",
-		})
-	}
-	return failed.all
+	return kinds, nil
 }

@@ -67,17 +67,14 @@ func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i
 	return err
 }
 
-// mayHaveEvictedSeal reports whether a server that lacks a seal may have had one, of whichever mode, and so may not be
-// new. r is its reply to a Hello.
-func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
-	return s.Deployment.HasQuarantine() && r.Facts.EvictsAnyKey() && r.Evicted != 0 // -1 means unknown
-}
-
 // evictionWarnings returns a warning for each node whose evictions would cause quarantines. hellos has the sites' answers
 // to a Hello.
 func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) {
 	warned := make([]bool, len(s.Voters)) // a Cluster's vote has many sites
 	for i, site := range s.SealSites {
+		if hellos[i].Err != nil {
+			continue
+		}
 		vote := site.Config().Index
 		f := hellos[i].Reply.Facts
 

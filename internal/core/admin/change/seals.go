@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file lets Init and the changes of the nodes write seals directly, instead of leaving that to the pipelines.
+// This file lets InitForce and the changes of the nodes write seals directly, instead of leaving that to the pipelines.
 
 // errSealedMeanwhile reports that another client wrote a seal first.
 var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
@@ -21,14 +21,13 @@ var errSealedMeanwhile = errors.New("another client or command wrote the seal at
 var errSealLost = errors.New("it has lost its seal or the record of the change, by an eviction, a flush or a restart; " +
 	"if its maxmemory-policy begins with allkeys, set volatile-lru for the time of the change; then try again")
 
-// writeSeals writes Init's seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
-func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
+// writeOpenSeals seals the given sites without a quarantine. hellos has every site's answer to a Hello.
+func writeOpenSeals(ctx context.Context, s *nodeset.Set, nodes []int, hellos []node.Answer) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
-		// The call has no Expect, so it writes only where there is no seal.
-		c := callFor(i)
-		c.Op = backend.Seal
-		c.SealKey = s.Deployment.SealKey
-		c.QuarantineKey = s.Deployment.QuarantineKey
+		// The call has no Expect, so it writes only where there is no seal. The time 0 tells clients not to wait.
+		site := s.SealSites[i]
+		c := s.About(backend.Seal)
+		c.Value = site.FormatSeal(site.Spec(), 0, hellos[i].Reply.Replid)
 		return c
 	})
 	if err != nil {
@@ -38,13 +37,13 @@ func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, cal
 	var failed failures
 	for _, i := range nodes {
 		if err := recordSealAnswer(s, i, &answers[i]); err != nil {
-			failed.add(s, i, op, err)
+			failed.add(s, i, "init", err)
 		}
 	}
 	if failed.all == nil {
 		return nil
 	}
-	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, failed.all)
+	return fmt.Errorf("redlock: init is not complete, and may be repeated: %w", failed.all)
 }
 
 // quarantineAfter returns a quarantine that outlasts every lease that the sites' seals and quarantines allow for, and

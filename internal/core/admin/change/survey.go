@@ -86,23 +86,3 @@ func (e *unansweredError) Unwrap() error { return e.err }
 
 // timedOut reports whether a call timed out. A refused connection is not a timeout.
 func timedOut(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
-
-// requireNoKeys returns an error if any node has a key with the prefix that could be a lock, or cannot be scanned.
-// Init asks before it lets a list without any seal skip the quarantine, since such a key shows that the list may not be
-// new.
-func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
-	failed, err := s.Scan(ctx, nodeset.Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
-		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
-			"let them expire, or if they are not locks of this library, use %s", s.Prefix, key, diag.ForReader("Locker.InitForce", "redlock init --force")))
-	}})
-
-	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
-		nodes := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i])
-		n := len(s.Voters)
-		if errors.Is(failed[i], diag.ErrSilent) {
-			return &unansweredError{"init", s.Missing("init", n, n-1, 1, nodes)}
-		}
-		return &unansweredError{"init", nodes.Errors[0]}
-	}
-	return err
-}

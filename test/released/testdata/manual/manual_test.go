@@ -215,7 +215,7 @@ func TestANameStaysInItsShard(t *testing.T) {
 	play(t, func(t *testing.T, w world) {
 		other := must(redlock.New(redlocktest.NewNamedNodes("other", 3).Nodes()))
 		defer other.Close()
-		require.NoError(t, other.InitForce(ctx))
+		require.NoError(t, other.Init(ctx))
 		shards, first := redlock.Shard(w.a, other), ""
 		for _, name := range "abcdefghijklmnop" {
 			must(shards.Acquire(ctx, string(name)))
@@ -597,7 +597,7 @@ func playOnCaches(t *testing.T, policy string, test func(*testing.T, world)) {
 		w.a, w.b = must(redlock.New(nodes.Nodes(), redlock.WithCacheMode())), must(redlock.New(nodes.Nodes(), redlock.WithCacheMode()))
 		defer w.a.Close()
 		defer w.b.Close()
-		require.NoError(t, w.a.InitForce(ctx))
+		require.NoError(t, w.a.Init(ctx))
 		test(t, w)
 	})
 }
