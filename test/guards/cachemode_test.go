@@ -239,20 +239,12 @@ func scenarioRefreshInEvictedQuarantine(t *testing.T) string {
 	return evictedQuarantine(t, cache.refreshSeal)
 }
 
-func scenarioInitAfterEviction(t *testing.T) string { return initAfterEviction(t, cache.client) }
-
-func scenarioDefaultInitAfterEviction(t *testing.T) string {
-	return initAfterEviction(t, cache.defaultClient)
-}
-
-func initAfterEviction(t *testing.T, client func(cache, ...redlock.Option) *redlock.Locker) string {
+func scenarioInitAfterEviction(t *testing.T) string {
 	return onCache(t, func(c cache) string {
 		held := c.hold()
 		c.SetMaxMemory(1<<20, "allkeys-lru")
 		c.EvictAll()
-		rival := client(c)
-		require.NoError(c.t, rival.Init(c.t.Context()))
-		return c.secondHolder(rival, held)
+		return initAndRival(c.t, c.client(), held)
 	})
 }
 

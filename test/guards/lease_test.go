@@ -192,9 +192,18 @@ func scenarioInitSkips(t *testing.T) string {
 			m.Flush()
 		}
 
-		require.NoError(t, b.Init(t.Context()))
-		return secondHolder(t, b, lease)
+		return initAndRival(t, b, lease)
 	})
+}
+
+// initAndRival lets rival call Init and take the lock, and reports whether held has lasted until then.
+func initAndRival(t *testing.T, rival *redlock.Locker, held *redlock.Lease) string {
+	require.NoError(t, held.Err())
+	require.NoError(t, rival.Init(t.Context()))
+
+	_, err := rival.TryAcquire(t.Context(), "x")
+	require.NoError(t, err)
+	return violationIf(held.Err() == nil, "a second holder, right after init")
 }
 
 // scenarioValidity lets a lease without renewal run out, on nodes with the given

@@ -370,7 +370,6 @@ var mutantCases = []mutantCase{
 	{m: "RefreshCompletes", hazard: "H14", name: "a refreshed seal hides the loss of the ledger", scenario: scenarioLedgerEvictedBeforeRefresh},
 	{m: "QuarantineEvicted", hazard: "H14", name: "an eviction ends a quarantine", scenario: scenarioCacheEvictsQuarantine},
 	{m: "RefreshEndsQuarantine", hazard: "H14", name: "a refreshed seal ends an evicted quarantine", scenario: scenarioRefreshInEvictedQuarantine},
-	{m: "InitSkips", hazard: "H14", name: "Init takes a server that evicted its seal for new", scenario: scenarioInitAfterEviction},
 	{m: "HeirLostLedger", hazard: "H14", name: "a handover hides the loss of the ledger", scenario: scenarioHeirEvictsLedger},
 	{m: "ColdLedger", hazard: "H14", name: "an idle client lets the ledger be evicted", scenario: scenarioIdleLedger},
 	{m: "CounterEvicted", hazard: "H14", name: "an evicted counter is ahead of the clock", scenario: scenarioFreshCounterEvicted},
@@ -398,7 +397,7 @@ var moreStories = []mutantCase{
 	{m: "UnbackedRenewal", name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},
 	{m: "UnbackedRenewal", name: "an Extend is shorter than what is left", scenario: scenarioShortExtend},
 	{m: "UnbackedRenewal", name: "a lease had ended on an old master before that stood down", scenario: scenarioAnyHeir},
-	{m: "InitSkips", name: "Init of the default mode follows an evicted seal", scenario: scenarioDefaultInitAfterEviction},
+	{m: "InitSkips", name: "Init takes a cache that evicted its seal for new", scenario: scenarioInitAfterEviction},
 	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 

@@ -43,7 +43,7 @@ func awaitVotes(ctx context.Context, s *nodeset.Set, need int, announce func(lef
 		var left time.Duration
 		hasBegun := false
 		for i, a := range answers {
-			if limits[i] == 0 && isWaitingOut(a) {
+			if limits[i] == 0 && isWaitingOut(s.SealSites[i], a) {
 				limits[i] = waited + max(a.Left, s.SealSites[i].Quarantine()) + nodeset.RetryFor
 				hasBegun = true
 			}
@@ -82,10 +82,14 @@ func sealAndAskVotes(ctx context.Context, s *nodeset.Set) ([]node.Answer, error)
 	return s.AskVotesOf(ctx, s.SealSites)
 }
 
-// isWaitingOut reports whether a shows a quarantine that ends by itself. One whose seal cannot be written has not begun.
-func isWaitingOut(a node.Answer) bool {
+// isWaitingOut reports whether a site's answer shows a quarantine that ends by itself. One whose seal cannot be written
+// has not begun.
+func isWaitingOut(site *node.Voter, a node.Answer) bool {
 	q, ok := errtype.As[*diag.Quarantined](a.Err)
-	return ok && q.Unsealed == nil
+	needsSeal, _ := site.NeedsSeal() // a write that has failed may have lost only its reply
+	hasBegun := ok && !needsSeal
+	isAboutToBegin := ok && q.Unsealed == nil
+	return hasBegun || isAboutToBegin
 }
 
 // isMisconfigured reports whether a has an error that waiting does not mend.
@@ -119,7 +123,7 @@ func requireVotes(s *nodeset.Set, answers []node.Answer, need int) error {
 	if need > s.Majority {
 		err = s.Missing("", need, voting, need-voting, causes)
 	}
-	if slices.ContainsFunc(answers, isWaitingOut) {
+	if slices.ContainsFunc(s.SealSites, func(v *node.Voter) bool { return isWaitingOut(v, answers[v.Config().SealIndex]) }) {
 		return fmt.Errorf("redlock: init has waited for one quarantine, which was not enough: %w", err)
 	}
 	return err
