@@ -45,18 +45,14 @@ func TestAWaitForAPermitNamesItsCause(t *testing.T) {
 	require.Contains(t, c.waitingFor(redlock.Status{}), "too few nodes vote")
 }
 
-func TestRun_WarnsOfAPeriodOfZero(t *testing.T) {
+func TestRun_RefusesAPeriodOfZero(t *testing.T) {
 	t.Parallel()
-	r := run(t, longFleet(t).env, "run", "--once-per", "0", "job", "--", "true")
-	require.Zero(t, r.code, r.err)
-	require.Contains(t, r.err, "--once-per is 0, so there is no period")
+	requireUsageError(t, run(t, nil, "run", "--once-per", "0", "job", "--", "true"), "--once-per is 0")
 }
 
-func TestRun_WarnsOfAnAWSStyleSchedule(t *testing.T) {
+func TestRun_RefusesAnAWSStyleSchedule(t *testing.T) {
 	t.Parallel()
-	r := run(t, longFleet(t).env, "run", "--schedule", "0 3 * * ? *", "job", "--", "true")
-	require.Zero(t, r.code, r.err)
-	require.Contains(t, r.err, `warning: --schedule "0 3 * * ? *": the ? is in the month field`)
+	requireUsageError(t, run(t, nil, "run", "--schedule", "0 3 * * ? *", "job", "--", "true"), "month field")
 }
 
 func TestHolderWait_TakesPrecedenceOnlyAsAFlag(t *testing.T) {
