@@ -74,6 +74,8 @@ func NodeOver(d backend.Dialer) Node {
 // sentinel_tls (true or false), sentinel_ca_file, sentinel_server_name or the like. In that case only the sentinel_
 // parameters apply to them.
 //
+// An empty host, as in redis://:6379, is an error, since it usually comes from a variable that is not set.
+//
 // ParseNodes does no network I/O. All bad addresses are reported together, each as a *[ConfigError] with its
 // index in the list, counted from 0. No error shows a user name, a password or the value of a parameter.
 func ParseNodes(urls ...string) ([]Node, error) {

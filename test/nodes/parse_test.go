@@ -161,9 +161,9 @@ func newError(nodes ...redlock.Node) error {
 }
 
 func TestAddresses_ParseAlikeForEveryKindOfNode(t *testing.T) {
-	t.Run("a missing host or port has a default", func(t *testing.T) {
+	t.Run("a missing port has a default", func(t *testing.T) {
 		for addr, means := range map[string]string{
-			"h:7000": "h:7000", ":7000": "localhost:7000", "[::1]:7000": "[::1]:7000", "h": "h:PORT", "h:": "h:PORT", "[::1]": "[::1]:PORT",
+			"h:7000": "h:7000", "[::1]:7000": "[::1]:7000", "h": "h:PORT", "h:": "h:PORT", "[::1]": "[::1]:PORT",
 		} {
 			for _, nodes := range inOptions(addr) {
 				for _, node := range nodes {
@@ -202,13 +202,18 @@ func TestAddresses_ParseAlikeForEveryKindOfNode(t *testing.T) {
 		opt, _ := redlock.Master(&redis.Options{Addr: "h"}).Options()
 		require.Equal(t, "h:6379", opt.Addr)
 	})
+}
 
-	t.Run("TLS expects localhost for a port alone", func(t *testing.T) {
-		nodes, err := redlock.ParseNodes("rediss://:7000")
-		require.NoError(t, err)
-		opt, _ := nodes[0].Options()
-		require.Equal(t, "localhost", opt.TLSConfig.ServerName)
-	})
+func TestParseNodes_RefusesAnEmptyHost(t *testing.T) {
+	for _, addr := range []string{
+		":7000", ":7000/1", "redis://:7000", "rediss://:7000", "valkey://u:S3cret@:7000", "redis://u@", "redis:///1", "redis+endpoint://:7000",
+		"redis+cluster://:7000", "redis+cluster://h,:7000", "redis+cluster://h,,i", "rediss+sentinel://:S3cret@:7000,h/m", "redis+sentinel://h,i,:7000/m",
+	} {
+		_, err := redlock.ParseNodes("h", addr)
+		require.ErrorIs(t, err, redlock.ErrConfig, addr)
+		require.ErrorContains(t, err, "has no host", addr)
+		require.NotContains(t, err.Error(), "S3cret")
+	}
 }
 
 // Shard hashes the names of nodes, and changes of the nodes store them.
@@ -226,11 +231,6 @@ func TestAddressesInOptionsKeepTheirNames(t *testing.T) {
 func TestAddresses_PortAloneDuplicatesLocalhost(t *testing.T) {
 	err := newError(redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{":26379", "localhost"}}))
 	require.ErrorContains(t, err, "twice")
-	_, err = redlock.ParseNodes("redis+cluster://:6379,localhost")
-	require.ErrorContains(t, err, "twice")
-	nodes, err := redlock.ParseNodes(":6379", "localhost:6379")
-	require.NoError(t, err)
-	require.ErrorContains(t, newError(nodes...), "twice")
 }
 
 func TestSplit_TakesAPortAloneForANode(t *testing.T) {

@@ -136,7 +136,7 @@ func parseServer(s string) (*redis.Options, error) {
 		}
 		return opt, nil
 	}
-	opt.TLSConfig, err = parseTLS(cmp.Or(u.Hostname(), thisMachine), params)
+	opt.TLSConfig, err = parseTLS(u.Hostname(), params)
 	return opt, err
 }
 
@@ -178,15 +178,18 @@ func credentials(u *url.URL) (username, password string) {
 	return u.User.Username(), password
 }
 
-// urlHostPort returns the host:port to dial for u. Like go-redis, it writes localhost for a missing host.
+// urlHostPort returns the host:port to dial for u. Unlike go-redis, it refuses an empty host: a client whose variable
+// is not set would lock on its own machine, beside the real holder.
 func urlHostPort(u *url.URL, defaultPort string) (string, error) {
 	host, port := u.Hostname(), u.Port()
+	if host == "" {
+		return "", ErrNoHost
+	}
 	if n, err := strconv.Atoi(cmp.Or(port, defaultPort)); err != nil || n < 1 || n > 65535 {
 		return "", errors.New("has a port that is not in 1-65535")
 	}
 
-	addr, err := HostPort(net.JoinHostPort(host, port), defaultPort)
-	return WithHost(addr), err
+	return HostPort(net.JoinHostPort(host, port), defaultPort)
 }
 
 func databaseNumber(s string) (int, error) {

@@ -18,11 +18,8 @@ const (
 	SentinelPort = "26379"
 )
 
-// thisMachine is the host that an address without one stands for.
-const thisMachine = "localhost"
-
-// ErrNoHost is the error of an address that has neither a host nor a port.
-var ErrNoHost = errors.New("has no host; write host:port")
+// ErrNoHost is the error of a URL without a host, and of go-redis options that have neither a host nor a port.
+var ErrNoHost = errors.New("has no host; write host:port. A variable may not be set, and this machine is called localhost")
 
 // HostPort returns addr as host:port. addr may lack the port, which is then defaultPort, or the host, which means this
 // machine, but not both. An address that has a port is returned as it is, since node names are stored and hashed. The
@@ -75,7 +72,7 @@ func Seeds(addrs []string, defaultPort string, hasDialer bool) ([]string, error)
 // WithHost returns a result of HostPort with "localhost" in place of a missing host.
 func WithHost(addr string) string {
 	if strings.HasPrefix(addr, ":") {
-		return thisMachine + addr
+		return "localhost" + addr
 	}
 	return addr
 }
