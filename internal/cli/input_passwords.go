@@ -18,7 +18,7 @@ func (e environment) isSecret(name string) bool {
 	case config.NodePassword, config.NodePassword + config.InFile, config.SentinelPassword, config.SentinelPassword + config.InFile:
 		return true
 	case "REDLOCK_NODES", "REDLOCK_FROM", "REDLOCK_TO", "REDLOCK_GONE", "REDLOCK_RETIRE":
-		return config.HasPassword(e[name])
+		return config.Variables(e).MayHavePassword(e[name])
 	}
 	return false
 }

@@ -157,6 +157,27 @@ func TestForChild_SortsVariablesAndWithholdsListsWithPasswords(t *testing.T) {
 	}
 }
 
+func TestForChild_WithholdsALoginThatMayBeAPassword(t *testing.T) {
+	for _, list := range []string{
+		"redis://S3CRET@a", "S3CRET@a", "a,rediss://S3CRET@b/1", "redis+cluster://S3CRET@a,b", "unix://S3CRET@/run/redis.sock", "redis://S3/CRET@a", "redis://S3,CRET@a",
+		"redis+sentinel://S3CRET@a,b/main?sentinel_password_file=/p", "redis://u@a?password_file=/p,redis://S3CRET@b",
+	} {
+		env := environment{"REDLOCK_NODES": list, "REDLOCK_TO": list, "REDLOCK_SENTINEL_PASSWORD": "x"}
+		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, env.forChild(), list)
+	}
+
+	for _, env := range []environment{
+		{"REDLOCK_NODES": "redis://redlock@a", "REDLOCK_PASSWORD_FILE": "/p"},
+		{"REDLOCK_NODES": "redis://redlock@a", "REDLOCK_PASSWORD": "x"},
+		{"REDLOCK_NODES": "redis://redlock@a?password_file=/p"},
+		{"REDLOCK_NODES": "redis://redlock@a?auth_empty_password=true"},
+		{"REDLOCK_NODES": "unix:///run/redis@main/redis.sock"},
+		{"REDLOCK_NODES": "rediss://a?ca_file=/ca@main"},
+	} {
+		require.Contains(t, env.forChild(), "REDLOCK_NODES="+env["REDLOCK_NODES"])
+	}
+}
+
 func TestAListInTheWrongPlaceShowsNoPassword(t *testing.T) {
 	const list = "u:S3CRET@a\nREDIS://b"
 	for _, args := range [][]string{{list, "check"}, {"--ttl", list, "check"}} {

@@ -34,7 +34,7 @@ const (
 const Kept = "REDLOCK_KEPT"
 
 // WhyKept is the advice for a child that lacks its nodes or a password while Kept is set.
-const WhyKept = "the outer redlock does not pass passwords on to its command, nor a REDLOCK_NODES that contains one: " +
+const WhyKept = "the outer redlock does not pass passwords on to its command, nor a REDLOCK_NODES that may contain one: " +
 	"give them to this redlock again, as with REDLOCK_PASSWORD_FILE=FILE in the script"
 
 // Passwords reads the passwords of the nodes and of the sentinels.
@@ -159,6 +159,27 @@ func hasPassword(text string) bool {
 	isParameter := passwordParam.MatchString(emptyPasswordParam.ReplaceAllString(text, "$1"))
 	return isBeforeHost || isParameter || foreignPassword.MatchString(text)
 }
+
+// MayHavePassword is [HasPassword], and also reports a user for whom neither the address nor v has a password. redis-cli
+// reads redis://WORD@host as a password, so that word may well be one.
+func (v Variables) MayHavePassword(list string) bool {
+	suppliesPassword := v[NodePassword] != "" || v.passwordPath(NodePassword) != ""
+	return HasPassword(list) || slices.ContainsFunc(Split(list), func(node string) bool {
+		scheme, rest := splitScheme(node)
+		if scheme != "unix" && unescapedPassword.MatchString(rest) {
+			return true
+		}
+
+		isUser := suppliesPassword || completesLogin.MatchString(rest)
+		return hasLogin.MatchString(rest) && !isUser
+	})
+}
+
+// These patterns match an address after its scheme: one with a login, and one whose parameters show that to be a user.
+var (
+	hasLogin       = regexp.MustCompile(`^[^/?#]+@`)
+	completesLogin = regexp.MustCompile(`[?&](password_file=|auth_empty_password=(true|1)\b)`)
+)
 
 // cutScheme splits an address after its "://". scheme is "" if there is none.
 func cutScheme(node string) (scheme, rest string) {
