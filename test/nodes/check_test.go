@@ -590,7 +590,7 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
+	servers := redistest.Start(t, 3, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
 	admin := redistest.Admin(t, servers[0])
 	plain, endpoint := redlock.Client(admin), redlock.Endpoint(admin.Options())
 	check := func(n redlock.Node, opts ...redlock.Option) redlock.NodeReport {
@@ -601,13 +601,17 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 		return r
 	}
 
-	locktest.MakeReplica(t, redistest.Admin(t, servers[1]), servers[0])
+	for _, replica := range servers[1:] {
+		locktest.MakeReplica(t, redistest.Admin(t, replica), servers[0])
+	}
 	for _, n := range []redlock.Node{plain, endpoint} {
 		require.Regexp(t, "no min-replicas-to-write.*two clients", found(check(n), redlock.Warning), n.String())
 	}
 
 	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
-	require.Eventually(t, func() bool { return admin.Del(t.Context(), "x").Err() == nil }, redisproc.Patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool {
+		return redistest.Info(admin.Info(t.Context(), "replication").Val(), "min_slaves_good_slaves") == "2"
+	}, redisproc.Patience, 10*time.Millisecond)
 
 	for _, c := range []struct{ setting, bad, good string }{{"min-replicas-max-lag", "11", "10"}, {"repl-backlog-ttl", "12", "0"}} {
 		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.bad).Err())

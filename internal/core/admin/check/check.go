@@ -108,13 +108,19 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Repo
 		checkDatabases(ctx, s, reports, answered)
 	}
 	ballots := ballotsOf(ctx, s, writes, doubted)
-	verdict := judge(s, ballots)
-	verdict.Text += describeQuarantines(s, writes, ballots)
+	quarantines := describeQuarantines(s, writes, ballots)
 
+	failoverStops := false
 	for _, i := range answered {
-		checkSentinels(ctx, s, &reports[i], i, answers[i].Reply.Facts)
-		checkReplicationSettings(ctx, s, &reports[i], i, answers[i].Reply.Facts)
+		f := answers[i].Reply.Facts
+		checkSentinels(ctx, s, &reports[i], i, f)
+		minReplicas := checkReplicationSettings(ctx, s, &reports[i], i, f)
+		stops := checkNextFailover(ctx, s, &reports[i], i, f, minReplicas)
+		failoverStops = failoverStops || stops
 	}
+	verdict := judge(s, ballots, failoverStops)
+	verdict.Text += quarantines
+
 	checkHosts(s, reports)
 	checkPlacements(s, reports, answers)
 
@@ -178,7 +184,10 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		return
 	}
 
-	if !f.AOF {
+	// An append-only file would not have prevented a quarantine, and does not end one.
+	kind, _ := s.Voters[i].Spec().Kind(reply.Seal, reply.Replid)
+	isQuarantined := reply.Quarantined || kind == seal.Stale
+	if !f.AOF && !isQuarantined {
 		r.add(Info, "it keeps no append-only file: after a crash it loses its locks and does not vote for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
 	}
@@ -233,7 +242,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		if s.Mode == seal.Strict && reply.Facts.Evicts() && reply.Evicted > 0 {
 			do = "if the cache is full, follow the warning about evictions; otherwise " + do
 		}
-		r.add(Problem, trust.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
+		r.add(Problem, trust.WhyStale(got.Replid, reply.Replid)+"; "+describeServer(reply.Facts)+"; it is not sealed again yet", do)
 
 	case seal.Ours:
 		// A node with a valid seal may still lack its vote. UnprovenFor is how long it must wait because another master
@@ -245,7 +254,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
 		} else if reply.Quarantined && s.Deployment.HasQuarantine() {
-			checkQuarantine(s, r, i, reply)
+			checkQuarantine(s, r, i, reply, got, now)
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.HasQuarantine() {
 			// Clients also measure the quarantine by their own clocks, from the seal's time.
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",

@@ -3,6 +3,8 @@ package check
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -41,17 +43,19 @@ func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 
 // checkReplicationSettings warns about settings of node i that defeat the quarantine after a failover. Only CONFIG GET
 // shows them, which locking does not need. So a server without replication is spared the entry in its ACL LOG.
-func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
-	const backlogTTL, maxLag = "repl-backlog-ttl", "min-replicas-max-lag"
+// It returns min-replicas-to-write, or 0 if that was not read.
+func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) (minReplicas int) {
+	const backlogTTL, maxLag, toWrite = "repl-backlog-ttl", "min-replicas-max-lag", "min-replicas-to-write"
 	if !replicates(f) {
-		return
+		return 0
 	}
 
 	var settings map[string]int64
 	server, err := serverOf(s.Voters[i])
 	if server != nil {
-		settings, err = server.Settings(ctx, s.Timeout, backlogTTL, maxLag)
+		settings, err = server.Settings(ctx, s.Timeout, backlogTTL, maxLag, toWrite)
 	}
+	minReplicas = int(settings[toWrite])
 
 	quarantine := s.Deployment.Quarantine + trust.DeposedFor
 	backlogAdvice := fmt.Sprintf("%s to 0 or above %d", backlogTTL, quarantine/time.Second)
@@ -72,13 +76,62 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 	}
 
 	if vote, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok && vote.Owners.Placement().Masters > 1 {
-		return // the other masters tell clients of a failover
+		return minReplicas // the other masters tell clients of a failover
 	}
 
 	// min-replicas-max-lag has no effect without min-replicas-to-write.
 	if lag := settings[maxLag]; lag > maxLagSeconds && f.RequiresReplicas() {
 		r.add(Warning, fmt.Sprintf("its %s is %d s: an old master may grant locks for longer than its successor waits, and if a client still uses it, %s", maxLag, lag, twoHolders), "set "+lagAdvice+everywhere)
 	}
+	return minReplicas
+}
+
+// checkNextFailover warns if a master of node i has no replica to spare, and reports whether it did. A failover promotes one
+// of them, which leaves the new master too few. minReplicas is 0 if unknown, since INFO shows only whether it is set.
+func checkNextFailover(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts, minReplicas int) (stops bool) {
+	needed := max(minReplicas, 1)
+	masters := map[string]*backend.Facts{"it": f}
+	if vote, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok {
+		masters = mastersOf(ctx, s, vote, i)
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(masters)) {
+		if masters[name].GoodReplicas == needed {
+			stops = true
+			r.add(Warning, fmt.Sprintf("%s has no replica to spare (%d in sync, and min-replicas-to-write needs as many): "+
+				"after its next failover the new master grants no locks (NOREPLICAS) until another replica joins it", name, needed),
+				"bring back the server that has failed, or add a replica")
+		}
+	}
+	return stops
+}
+
+// mastersOf returns the facts of the masters that have buckets of a Cluster's vote, by their names in a finding. It leaves
+// out those that do not answer, which are a finding of their own.
+func mastersOf(ctx context.Context, s *nodeset.Set, vote *cluster.PlacedVote, i int) map[string]*backend.Facts {
+	var names []string
+	var sites []*node.Voter
+	for k := range cluster.Buckets {
+		site := vote.Owners.Bucket(k)
+		if site == nil || site.Config().Index != i {
+			continue
+		}
+
+		owner, err := vote.Owners.Owner(k)
+		if name := "its master " + owner.Addr; err == nil && !slices.Contains(names, name) {
+			names = append(names, name)
+			sites = append(sites, site)
+		}
+	}
+
+	masters := make(map[string]*backend.Facts)
+	answers, _ := s.AskOf(ctx, sites, nil, func(int) backend.Call { return s.About(backend.Hello) })
+	for at, a := range answers {
+		if a.Reply != nil && a.Reply.HasFacts() {
+			masters[names[at]] = a.Reply.Facts
+		}
+	}
+	return masters
 }
 
 // serverOf returns a dialer for the voter's current master, or nil if that is unknown or no real server.

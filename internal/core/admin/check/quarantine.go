@@ -12,14 +12,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/trust"
 )
 
 // This file explains a running quarantine. A server whose clock is set back keeps the quarantine's key for too long.
 // Clients cut that excess if the key says how long it should last, and otherwise only the operator can.
 
-// checkQuarantine reports the quarantine of node i, whose seal is valid, and why it lasts longer than usual if it does.
-func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
+// checkQuarantine reports the quarantine of node i, whose seal got is valid, and why it lasts longer than usual if it does.
+func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply, got seal.Seal, now clock.Moment) {
 	// The server keeps the key for the sum of QuarantineTTL and QuarantineExcess, the part that is known to come from a
 	// clock that was set back.
 	left := reply.QuarantineTTL.Round(time.Millisecond)
@@ -42,8 +43,40 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 			"or its clock was set back and no client can tell by how much, as when the seal was evicted",
 			fmt.Sprintf("wait, if a lease of a higher max TTL may still be held; otherwise cut it to %v: %s", long, cutAdvice(s, i, long)))
 	default:
-		r.add(Problem, what, "wait")
+		r.add(Problem, what+explainQuarantine(reply, got, now), "wait")
 	}
+}
+
+// explainQuarantine returns clauses on when a quarantine began, and why. A seal records no cause, so that is concluded
+// from the server.
+func explainQuarantine(reply *backend.Reply, got seal.Seal, now clock.Moment) (text string) {
+	// A seal is dated ahead if it covers the leases of earlier settings.
+	since := now.Wall - got.At
+	if got.At != 0 && since > -time.Second {
+		text = fmt.Sprintf(", and has been for %v", max(since, 0).Round(time.Second))
+	}
+
+	// A quarantine begins only when a client notices the restart.
+	const timeToNotice = time.Minute
+	f := reply.Facts
+	cause := "a restart, a flush or a change of the settings, or because it is new"
+	switch {
+	case f.Evicts() && reply.Evicted > 0:
+		cause = "an eviction"
+	case f.Promoted:
+		cause = "a failover"
+	case got.At != 0 && clock.Of(f.UptimeSecond, time.Second)-timeToNotice <= since:
+		cause = "a restart, or because it is new"
+	}
+	return text + ", probably after " + cause + ": " + describeServer(f)
+}
+
+// describeServer returns what a server shows of a failover or a restart.
+func describeServer(f *backend.Facts) string {
+	if f.Promoted {
+		return "its server was a replica, and has been promoted"
+	}
+	return fmt.Sprintf("its server started %v ago", clock.Of(f.UptimeSecond, time.Second))
 }
 
 // cutInKeyAndLedger is the script that an operator is advised to run in cache mode. It moves the end of the quarantine

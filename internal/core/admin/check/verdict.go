@@ -135,8 +135,8 @@ func countVotes(s *nodeset.Set, ballots map[*node.Voter]ballot, share int) (c lo
 	return c
 }
 
-// judge returns the verdict on the ballots of all sites.
-func judge(s *nodeset.Set, ballots map[*node.Voter]ballot) Verdict {
+// judge returns the verdict on the ballots of all sites. failoverStops says that some master's successor would grant no locks.
+func judge(s *nodeset.Set, ballots map[*node.Voter]ballot, failoverStops bool) Verdict {
 	n := len(s.Voters)
 	v := Verdict{Known: true, Nodes: n, Voting: n, MayFail: n}
 	granted := 0
@@ -166,15 +166,15 @@ func judge(s *nodeset.Set, ballots map[*node.Voter]ballot) Verdict {
 	if mostVoting > v.Voting {
 		count = fmt.Sprintf("%d to %d of %d nodes %s, depending on the lock", v.Voting, mostVoting, n, verb)
 	}
-	v.Text = count + ": " + describeOutcome(s, &v, hasDoubt)
+	v.Text = count + ": " + describeOutcome(s, &v, hasDoubt, failoverStops)
 	return v
 }
 
 // describeOutcome returns the part of v.Text that follows the count of the votes. hasDoubt says that more nodes may vote.
-func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
+func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt, failoverStops bool) string {
 	switch {
 	case v.Granted:
-		return "locks are granted, and " + describeReserve(s, v, hasDoubt)
+		return "locks are granted, and " + describeReserve(s, v, hasDoubt, failoverStops)
 	case !v.Known:
 		return "only an acquire would show whether locks are granted"
 	case v.Percent > 0:
@@ -189,7 +189,7 @@ func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 }
 
 // describeReserve says how many failures the locks survive.
-func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
+func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt, failoverStops bool) string {
 	onCluster := len(s.Owners) > 0
 	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Lag > 0 })
 
@@ -210,6 +210,8 @@ func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 		return fmt.Sprintf("%d %snode%s may fail", v.MayFail, more, plural)
 	case onCluster, hasDoubt:
 		return "one " + more + "failure may stop them"
+	case failoverStops:
+		return "one " + more + "failure of a master stops them, and a failover may not bring them back"
 	case mayFailOver: // its replicas and sentinels are no nodes, and may fail
 		return "one " + more + "failure of a master stops them, at least until a failover"
 	}
