@@ -59,7 +59,7 @@ func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 		gaveUp, taken := r.last.awaitRivals(ctx, r.limits.settleBy)
 		r.split = r.last.splitVote
 		if taken != nil {
-			q.Holder = taken.Label(r.l.nodes.Majority)
+			r.describeHolder(taken, q)
 		}
 		if !gaveUp {
 			return nil, err
@@ -138,7 +138,7 @@ func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}
 	if r.kind != kindSemaphore { // a semaphore has no single holder
-		q.Holder = s.Label(q.Need)
+		r.describeHolder(s, q)
 	}
 
 	cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket)
@@ -146,6 +146,14 @@ func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *
 		q.RetryAfter = 0
 	}
 	return cleared
+}
+
+// describeHolder adds the holder's label to q, and which of several locks it holds.
+func (r *request) describeHolder(s *holders.Snapshot, q *QuorumError) {
+	q.Holder = s.Label(q.Need)
+	if r.kind == kindMulti {
+		q.heldName = strings.TrimPrefix(s.Obstacle(q.Need), r.l.settings.prefix)
+	}
 }
 
 // handleQuarantine handles a round that was lost because nodes are in quarantine. A call that will not retry first

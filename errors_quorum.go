@@ -3,12 +3,14 @@ package redlock
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -30,9 +32,10 @@ type QuorumError struct {
 	// TTL. It is nil if there are no such errors.
 	Nodes *multierror.Error
 
-	late   bool   // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
-	paused bool   // nobody holds the lock, but a crash pause is in force
-	advice string // what the caller can do about a missing quorum; see withQuorumAdvice
+	late     bool   // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
+	paused   bool   // nobody holds the lock, but a crash pause is in force
+	heldName string // of several locks, one that is in the way; "" if unknown
+	advice   string // what the caller can do about a missing quorum; see withQuorumAdvice
 
 	config *diag.Config // set if a call that takes no lock lacks a quorum because of misconfigured nodes; see withKinds
 }
@@ -63,7 +66,11 @@ func (e *QuorumError) Error() string {
 		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause with %s",
 			name, e.RetryAfter.Round(time.Millisecond), diag.ForReader("Locker.Reset", "redlock reset"))
 	case e.isHeld():
-		fmt.Fprintf(&b, "redlock: %q is held by another", name)
+		b.WriteString("redlock: ")
+		if e.heldName != "" {
+			fmt.Fprintf(&b, "%q of ", shownNames(e.heldName))
+		}
+		fmt.Fprintf(&b, "%q is held by another", name)
 		if e.Holder != "" {
 			fmt.Fprintf(&b, ": %q", e.Holder)
 		}
@@ -75,15 +82,24 @@ func (e *QuorumError) Error() string {
 
 	fmt.Fprintf(&b, " (%d of %d needed; %d granted, %d held, %d failed, %d silent)",
 		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)
-	if e.RetryAfter > 0 {
+	if e.RetryAfter > 0 && !e.awaitsSeal() {
 		fmt.Fprintf(&b, "; try again in %v", e.RetryAfter.Round(time.Millisecond))
 	}
+
+	// The causes come first, since a longer wait does not help against all of them.
+	writeNodes(&b, e.Nodes)
 	if e.advice != "" {
 		b.WriteString("; " + e.advice)
 	}
-
-	writeNodes(&b, e.Nodes)
 	return b.String()
+}
+
+// awaitsSeal reports whether RetryAfter may count on a quarantine that cannot begin.
+func (e *QuorumError) awaitsSeal() bool {
+	return !e.isHeld() && slices.ContainsFunc(e.Nodes.WrappedErrors(), func(err error) bool {
+		q, ok := errtype.As[*diag.Quarantined](err)
+		return ok && q.Unsealed != nil
+	})
 }
 
 // Is reports whether target is the one of [ErrHeld] and [ErrNoQuorum] that applies. For a call that takes no lock,

@@ -575,3 +575,28 @@ func TestAcquireAll_AbridgesOnlyLongNamesInErrors(t *testing.T) {
 		})
 	}
 }
+
+func TestAcquireAll_SaysWhichLockIsHeld(t *testing.T) {
+	for _, wait := range []time.Duration{0, 3 * time.Second} {
+		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			w.hold("b")
+
+			_, err := w.process().AcquireAll(w.ctx, []string{"a", "b", "c"}, redlock.WithWait(wait))
+
+			require.ErrorContains(t, err, `"b" of "a, b, c" is held by another`)
+		})
+	}
+}
+
+func TestAcquireAll_SaysWhichLockItsOwnLockerHolds(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		l := w.process()
+		held, err := l.Acquire(w.ctx, "b")
+		require.NoError(t, err)
+		defer w.release(held)
+
+		_, err = l.AcquireAll(w.ctx, []string{"a", "b"}, redlock.WithWait(3*time.Second))
+
+		require.ErrorContains(t, err, `"b" of "a, b" is held by another`)
+	})
+}

@@ -25,7 +25,11 @@ func (e *Quarantined) Between(shortest, longest time.Duration) string {
 
 	text := fmt.Sprintf("quarantined for another %s: %s", left, e.Why)
 	if e.Unsealed != nil {
-		text += fmt.Sprintf("; the quarantine begins with its new seal, which could not be written: %v", e.Unsealed)
+		// The quarantine has not begun, so waiting for its end would not help. Only 1 ms is left of one that has passed.
+		text = fmt.Sprintf("its new seal could not be written: %v; it needs one because %s", e.Unsealed, e.Why)
+		if longest > time.Millisecond {
+			text += "; with that seal it is quarantined for " + left
+		}
 	}
 	if e.Do != "" {
 		text += "; " + e.Do

@@ -110,6 +110,22 @@ func (s *Snapshot) Label(votes int) string {
 	return ""
 }
 
+// Obstacle returns the key of the lock whose holder Label describes. Without such a holder it returns the lock that is
+// taken on the most nodes, or "" if all are free.
+func (s *Snapshot) Obstacle(votes int) (key string) {
+	most := 0
+	for lock, occupants := range s.occupants {
+		if who := s.holder(lock, votes); who != nil && !who.IsReservation() {
+			return s.keys[lock]
+		}
+		if len(occupants) > most {
+			most = len(occupants)
+			key = s.keys[lock]
+		}
+	}
+	return key
+}
+
 // UntilAllFree returns the time until all locks have expired on the given number of nodes. It returns 0 if that is
 // unknown, or if they are free there already.
 func (s *Snapshot) UntilAllFree(nodes int) time.Duration {
