@@ -37,12 +37,12 @@ import (
 // [WithKeyPrefix].
 //
 // FromEnv does no network I/O. All bad values are reported together, each as a *[ConfigError] that names the variable
-// and shows no password. A variable that looks misspelt is logged.
+// and shows no password. A variable that looks misspelt, such as REDLOCK_MAXTTL, is such an error too.
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, nodesErr := envNodes(vars)
 	envOpts, optionsErr := envOptions(vars, opts)
-	if err := errors.Join(nodesErr, optionsErr); err != nil {
+	if err := errors.Join(envTypos(vars), nodesErr, optionsErr); err != nil {
 		return nil, err
 	}
 
@@ -51,9 +51,6 @@ func FromEnv(opts ...Option) (*Locker, error) {
 		return nil, err
 	}
 
-	for _, text := range vars.Misspelt(envSettings) {
-		l.settings.logger.Warn("redlock: " + text)
-	}
 	if on, _ := vars.Value(config.TestMode); on != "" && l.settings.testMode {
 		l.settings.logger.Warn("redlock: " + config.TestModeWarning)
 	}
@@ -62,6 +59,15 @@ func FromEnv(opts ...Option) (*Locker, error) {
 
 // envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
 var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "quorum-wait", "list-version", "cache-mode", "best-effort", config.TestMode}
+
+// envTypos returns an error for each variable that looks like a misspelling of one that FromEnv reads.
+func envTypos(vars config.Variables) error {
+	var errs []error
+	for _, typo := range vars.Misspelt(envSettings) {
+		errs = append(errs, &ConfigError{typo.Name, "", typo.Rule()})
+	}
+	return errors.Join(errs...)
+}
 
 func envNodes(vars config.Variables) ([]Node, error) {
 	name := config.Name("nodes")

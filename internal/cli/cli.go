@@ -53,6 +53,7 @@ type app struct {
 	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
 	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
 	finalError     bytes.Buffer           // what exit prints on stderr, after the Lockers are closed
+	prefix         prefixWatch
 }
 
 // lockedWriter serializes writes, so that the log and the child can share a stream.
@@ -96,10 +97,8 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		stderr = &lockedWriter{w: stderr}
 	}
 	out := &output{w: stdout}
-	a := &app{
-		ctx: ctx, env: newEnvironment(environ), stdin: stdin, stdout: lineWriter{out}, out: out,
-		rawStderr: stderr, flags: &grammar{},
-	}
+	a := &app{ctx: ctx, env: newEnvironment(environ), stdin: stdin, out: out, rawStderr: stderr, flags: &grammar{}}
+	a.stdout = lineWriter{afterPrefixWarning{a, out}}
 	a.setStderr(&lockedWriter{w: stderr})
 
 	if asksToComplete(args) {
@@ -152,6 +151,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		a.flags.JSON = a.flags.JSON || slices.Contains(args, "--json")
 		return a.exit(&usageError{a.env.nameVariable(hidePasswords(err.Error(), args), args) + a.dashesHint(args, err) + "; see redlock --help"})
 	}
+	if err := a.env.refuseTypos(parsed); err != nil {
+		return a.exit(err)
+	}
 	a.given = given(parsed)
 	a.adjustDefaults()
 
@@ -162,21 +164,20 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 
 	a.warnOfPasswords(args)
-	for _, text := range a.env.misspelt(parsed.Model) {
-		fmt.Fprintln(a.stderr, "redlock: warning:", text)
-	}
 	if a.flags.TestMode {
 		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
 	}
 
-	code = a.checkOutput(a.exit(parsed.Run()))
+	err = parsed.Run()
+	a.warnOfPrefix() // the command may have printed only JSON, or nothing
+	code = a.checkOutput(a.exit(err))
 	a.dieOfInterrupt()
 	return code
 }
 
 // setStderr sends errors, notices and the log to w.
 func (a *app) setStderr(w io.Writer) {
-	a.stderr = lineWriter{w}
+	a.stderr = lineWriter{afterPrefixWarning{a, w}}
 	a.errs = w
 }
 

@@ -56,6 +56,7 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 	return func() {
 		cancel()
 		<-done
+		a.warnOfPrefix() // once the command runs, no notice may wait for that search
 	}
 }
 

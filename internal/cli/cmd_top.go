@@ -32,8 +32,7 @@ type snapshot struct {
 	nodes      votes
 	isReadable bool     // a quorum answers reads, even if it refuses writes
 	untested   []string // the nodes on which this user may not write
-	newHolders int      // the number of holders that the previous poll did not show
-	grants     float64  // newHolders per second since the previous poll; -1 for the first poll, or if err is set
+	newHolders int      // the number of holders that the previous poll did not show; -1 for the first poll, or if err is set
 	err        error
 }
 
@@ -44,7 +43,6 @@ type snapshotJSON struct {
 	Nodes   int       `json:"nodes"`
 	Waiting int       `json:"waiting"`
 	Callers int       `json:"callers"`
-	Grants  *float64  `json:"grants_per_second,omitempty"` // a lower bound; absent for the first poll, or one that failed
 	locksJSON
 	Error string `json:"error,omitempty"`
 
@@ -94,7 +92,8 @@ func (c *topCmd) Run(a *app) error {
 	}
 	defer l.Close()
 
-	var seen grantCounter
+	var seen holderCounter
+	var prefixNote []string
 	for i := 1; ; i++ {
 		now := c.poll(ctx, l, &seen)
 
@@ -114,7 +113,8 @@ func (c *topCmd) Run(a *app) error {
 		}
 
 		if screen != nil {
-			drawn = now.lines(c.Pattern, a.outputWidth())
+			a.tellPrefixes(func(text string) { prefixNote = wrap("warning: ", text, a.proseWidth()) })
+			drawn = slices.Insert(now.lines(c.Pattern, a.outputWidth()), 1, prefixNote...)
 			screen.draw(drawn)
 		} else if err := a.printSnapshot(now); err != nil {
 			return err
@@ -147,8 +147,8 @@ func endOfTop(ctx context.Context) error {
 }
 
 // poll reads the nodes. A failure is stored in the snapshot, since top should keep running and show an outage.
-func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter) snapshot {
-	now := snapshot{at: time.Now(), grants: -1}
+func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *holderCounter) snapshot {
+	now := snapshot{at: time.Now(), newHolders: -1}
 	s, err := l.Inspect(ctx, "redlock top") // shows which nodes answer, even if no lock is held
 	if err == nil {
 		now.isReadable = hasQuorumAnswered(s)
@@ -159,41 +159,37 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 
 	now.err = err
 	if err == nil {
-		now.newHolders, now.grants = seen.next(now.locks, now.at)
+		now.newHolders = seen.next(now.locks)
 	}
 
 	slices.SortStableFunc(now.locks, func(a, b redlock.Status) int { return cmp.Compare(callers(b), callers(a)) })
 	return now
 }
 
-// grantCounter remembers the tokens of the previous poll.
-type grantCounter struct {
-	at   time.Time
-	seen map[string]bool
-}
+// holderCounter remembers the tokens of the previous poll.
+type holderCounter struct{ seen map[string]bool }
 
-// next returns the number of tokens that are new since the previous poll, and their rate, which is -1 at the first
-// poll. The rate is a lower bound on grants, since a poll misses holders that have come and gone.
-func (g *grantCounter) next(held []redlock.Status, at time.Time) (newHolders int, perSecond float64) {
-	last := *g
-	*g = grantCounter{at, make(map[string]bool)}
+// next returns the number of tokens that are new since the previous poll, or -1 at the first poll.
+func (c *holderCounter) next(held []redlock.Status) (newHolders int) {
+	last := c.seen
+	c.seen = make(map[string]bool)
 
 	for _, s := range held {
 		for _, token := range slices.Concat(s.Shared, []string{s.Token}) {
 			// A lease of several locks has one token, and counts once.
-			if token != "" && !g.seen[token] {
-				g.seen[token] = true
-				if !last.seen[token] {
+			if token != "" && !c.seen[token] {
+				c.seen[token] = true
+				if !last[token] {
 					newHolders++
 				}
 			}
 		}
 	}
 
-	if last.seen == nil || !at.After(last.at) {
-		return 0, -1
+	if last == nil {
+		return -1
 	}
-	return newHolders, float64(newHolders) / at.Sub(last.at).Seconds()
+	return newHolders
 }
 
 // untestedNote returns the words for snap.untested.
@@ -222,15 +218,16 @@ func (snap snapshot) totals() (held, waiting, callers int) {
 	return held, waiting, callers
 }
 
+// maxLocksInLine is how many locks a line of text names.
+const maxLocksInLine = 10
+
 // printSnapshot prints a snapshot as one line.
 func (a *app) printSnapshot(snap snapshot) error {
 	held, waiting, callers := snap.totals()
 
 	if a.flags.JSON {
+		a.warnOfPrefix() // top may never exit
 		j := snapshotJSON{Time: snap.at.UTC(), Voting: snap.nodes.count(), Nodes: len(snap.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(snap.locks, snap.at)}
-		if snap.grants >= 0 {
-			j.Grants = &snap.grants
-		}
 		if snap.err != nil {
 			j.Error = snap.err.Error()
 		}
@@ -247,13 +244,10 @@ func (a *app) printSnapshot(snap snapshot) error {
 	}
 
 	line := fmt.Sprintf("%s voting=%d/%d", snap.at.Format(time.RFC3339), snap.nodes.count(), len(snap.nodes))
-	switch {
-	case snap.err != nil:
+	if snap.err != nil {
 		line += fmt.Sprintf(" error=%q", snap.err)
-	case snap.grants < 0:
+	} else {
 		line += fmt.Sprintf(" held=%d waiting=%d callers=%d", held, waiting, callers)
-	default:
-		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, snap.grants, callers)
 	}
 
 	if causes := snap.nodes.String(); causes != "" {
@@ -264,6 +258,14 @@ func (a *app) printSnapshot(snap snapshot) error {
 	}
 	if len(snap.inDoubt) > 0 {
 		line += fmt.Sprintf(" in_doubt=%q", doubtAbout(snap.inDoubt...))
+	}
+
+	// The names come last, since a very long line is shortened.
+	for _, s := range snap.locks[:min(len(snap.locks), maxLocksInLine)] {
+		line += fmt.Sprintf(" lock=%q", s.Name)
+	}
+	if more := len(snap.locks) - maxLocksInLine; more > 0 {
+		line += fmt.Sprintf(" more_locks=%d", more)
 	}
 
 	_, err := fmt.Fprintln(a.stdout, line)
@@ -282,7 +284,7 @@ func (snap snapshot) lines(pattern string, room int) []string {
 		held, _, callers := snap.totals()
 		figures := fmt.Sprintf("%d held  %d waiting", held, callers)
 		// Show a count. A rate would be mistaken for the throughput, which may be far higher.
-		if snap.grants >= 0 {
+		if snap.newHolders >= 0 {
 			figures += fmt.Sprintf("  new holders since the last poll: %d", snap.newHolders)
 		}
 		lines = append(lines, figures)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,14 +21,13 @@ func TestTopInAPipePrintsLines(t *testing.T) {
 	defer f.hold(t, "backup")()
 	r := call(t, append(f.env, "TERM=xterm"), "top", "--every", "100ms", "--count", "2")
 	require.Equal(t, 0, r.code, r.err)
-	require.Regexp(t, `^20\S+ voting=3/3 held=1 waiting=0 callers=0\n20\S+ voting=3/3 held=1 waiting=0 grants/s=0\.0 callers=0\n$`, r.out)
+	require.Regexp(t, `^(20\S+ voting=3/3 held=1 waiting=0 callers=0 lock="backup"\n){2}$`, r.out)
 
 	r = call(t, f.env, "top", "--json", "--count", "1")
 	require.Equal(t, 1, strings.Count(r.out, "\n"))
 	var j snapshotJSON
 	require.NoError(t, json.Unmarshal([]byte(r.out), &j))
 	require.Equal(t, "backup", j.Held[0].Name)
-	require.Nil(t, j.Grants, "one look sees no grants")
 	requireUsageError(t, call(t, f.env, "top", "--every", "1ms"), "--every 1ms would put too much load on the servers")
 	requireUsageError(t, call(t, f.env, "top", "--count=-1"), "--count -1 must be 1 or more")
 }
@@ -101,33 +101,27 @@ func TestTop_KeepsPollingInAnOutage(t *testing.T) {
 	require.Equal(t, 2, strings.Count(r.out, " voting=0/1 error="), r.out)
 	r = call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "top", "--json", "--count", "1")
 	require.Contains(t, r.out, `"error"`)
-	require.NotContains(t, r.out, "grants_per_second", "which nobody has counted")
 }
 
-// The rate of grants is the number of tokens per second, readers included, that the previous poll did not see. It is -1 at the
-// first poll.
-func TestTopCountsGrants(t *testing.T) {
-	at := time.Unix(1000, 0)
-	held := func(tokens ...string) (all []redlock.Status) {
-		for _, token := range tokens {
-			all = append(all, redlock.Status{Token: token})
-		}
-		return all
-	}
-	var g grantCounter
-	rate := func(held []redlock.Status, at time.Time) float64 {
-		_, perSecond := g.next(held, at)
-		return perSecond
-	}
-	require.InDelta(t, -1, rate(held("a"), at), 0)
-	require.InDelta(t, 1, rate(append(held("a", "b"), redlock.Status{Shared: []string{"r"}}), at.Add(2*time.Second)), 0)
-	require.Zero(t, rate(held("b"), at.Add(3*time.Second)))
-	require.Zero(t, rate(nil, at.Add(4*time.Second)))
-	require.InDelta(t, 0.5, rate(held("b"), at.Add(6*time.Second)), 0)
+func TestTop_CountsTheTokensThatThePreviousPollLacked(t *testing.T) {
+	var c holderCounter
+	require.Equal(t, -1, c.next([]redlock.Status{{Token: "a"}}))
+	require.Equal(t, 2, c.next([]redlock.Status{{Token: "a"}, {Token: "b"}, {Token: "b"}, {Shared: []string{"r"}}}))
+	require.Zero(t, c.next(nil))
+	require.Equal(t, 1, c.next([]redlock.Status{{Token: "b"}}))
+}
+
+func TestTop_NamesTenLocksInALine(t *testing.T) {
+	var out strings.Builder
+	a := &app{flags: &grammar{}, stdout: &out}
+
+	require.NoError(t, a.printSnapshot(snapshot{locks: slices.Repeat([]redlock.Status{{Name: "a b"}}, 12)}))
+
+	require.Regexp(t, `callers=0( lock="a b"){10} more_locks=2\n$`, out.String())
 }
 
 func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
-	k := snapshot{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, newHolders: 3, grants: 1.5}
+	k := snapshot{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, newHolders: 3}
 	lines := k.lines("x*", 80)
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
@@ -163,6 +157,6 @@ func TestTop_WorksWithoutTheClientsSettings(t *testing.T) {
 }
 
 func TestTopCountsTheLocksOfAFullServer(t *testing.T) {
-	k := snapshot{nodes: votes{{Node: "a", Err: errors.New("OOM")}}, isReadable: true, grants: -1}
+	k := snapshot{nodes: votes{{Node: "a", Err: errors.New("OOM")}}, isReadable: true, newHolders: -1}
 	require.Equal(t, []string{"0 held  0 waiting", "a: OOM"}, k.lines("*", 80)[1:3])
 }

@@ -54,7 +54,7 @@ func (a *app) locker(more ...redlock.Option) (*redlock.Locker, error) {
 		return nil, err
 	}
 
-	return redlock.New(nodes, append(a.options(), more...)...)
+	return a.open(nodes, more...)
 }
 
 // options converts the global flags to Locker options.

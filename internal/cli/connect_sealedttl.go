@@ -44,7 +44,7 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 		a.flags.NodeTimeout = cmp.Or(a.flags.NodeTimeout, defaultNodeTimeout)
 	}
 
-	return redlock.New(nodes, append(a.options(), more...)...)
+	return a.open(nodes, more...)
 }
 
 // isSet reports whether the user has set a flag, on the command line or by its variable.

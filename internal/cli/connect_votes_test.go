@@ -24,7 +24,7 @@ func TestAFullClusterMasterIsReportedByTopAndByAffectedWaiters(t *testing.T) {
 				f.Mems[full].Refuse(op, errors.New("OOM command not allowed"))
 			}
 
-			require.Contains(t, (&topCmd{Pattern: "x"}).poll(t.Context(), l, &grantCounter{}).nodes.String(), "OOM")
+			require.Contains(t, (&topCmd{Pattern: "x"}).poll(t.Context(), l, &holderCounter{}).nodes.String(), "OOM")
 			for i := range 10 {
 				c := &runCmd{Name: fmt.Sprint("job", i), Permits: pointerTo(1)}
 				_, err := l.TryAcquire(t.Context(), c.Name+"#0")

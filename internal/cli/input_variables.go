@@ -67,14 +67,30 @@ func (e environment) nameVariable(text string, args []string) string {
 	return config.Name(m[1]) + text[len(flag):]
 }
 
-// misspelt returns a warning for each variable whose name is close to one of ours.
-func (e environment) misspelt(model *kong.Application) []string {
-	var flags []string
+// refuseTypos returns a usage error if the name of a variable is close to one of ours. Commands such as help, which read
+// at most one variable, work regardless.
+func (e environment) refuseTypos(parsed *kong.Context) error {
+	if command := parsed.Selected(); command != nil && command.Tag.Has("variable") {
+		return nil
+	}
+
+	var lines []string
+	for _, typo := range config.Variables(e).Misspelt(flagNames(parsed.Model)) {
+		lines = append(lines, typo.Name+" "+typo.Rule())
+	}
+	if len(lines) > 0 {
+		return &usageError{strings.Join(lines, "\n")}
+	}
+	return nil
+}
+
+// flagNames returns the flags of all commands.
+func flagNames(model *kong.Application) (names []string) {
 	_ = kong.Visit(model, func(node kong.Visitable, next kong.Next) error {
 		if flag, ok := node.(*kong.Flag); ok {
-			flags = append(flags, flag.Name)
+			names = append(names, flag.Name)
 		}
 		return next(nil)
 	})
-	return config.Variables(e).Misspelt(flags)
+	return names
 }

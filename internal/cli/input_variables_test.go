@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // read parses a command line that is not run.
@@ -54,22 +55,51 @@ func TestAWrongVariableIsNamed(t *testing.T) {
 	require.Contains(t, r.err, `--ttl: "10" is not a duration`)
 }
 
-func TestAMisspeltVariableGetsAWarning(t *testing.T) {
+func TestVariables_AMisspeltOneIsRefused(t *testing.T) {
 	for name, ours := range map[string]string{
 		"REDLOCK_NODE": "REDLOCK_NODES", "REDLOCK_MAXTTL": "REDLOCK_MAX_TTL", "redlock_nodes": "REDLOCK_NODES",
 		"REDLOCK_TLL": "REDLOCK_TTL", "REDLOCK_PASSWRD": "REDLOCK_PASSWORD", "REDLOCK_PASSWORDFILE": "REDLOCK_PASSWORD_FILE",
-		// Kubernetes sets these in every pod beside a Service called redlock.
-		"REDLOCK_PORT": "", "REDLOCK_SERVICE_HOST": "", "REDLOCK_SERVICE_PORT": "", "REDLOCK_PORT_6379_TCP": "",
-		"REDLOCK_NAME": "", "REDLOCK_FENCE": "", "REDLOCK_UNTIL": "", "REDLOCK_NODES": "", "OTHER_NODE": "",
+		"REDLOCK_WIAT": "REDLOCK_WAIT", "REDLOCK_TTL_MAX": "REDLOCK_MAX_TTL", "REDLOCK_SCHEDUAL": "REDLOCK_SCHEDULE",
+		"REDLOK_ONCE_PER": "REDLOCK_ONCE_PER", "RED_LOCK_PREFIX": "REDLOCK_PREFIX", "REDLOCK_ONCE-PER": "REDLOCK_ONCE_PER",
 	} {
-		r := call(t, []string{name + "="}, "acl")
-		require.Zero(t, r.code)
-		if ours == "" {
-			require.Empty(t, r.err, name)
-		} else {
-			require.Contains(t, r.err, name+" is not read; is it meant for "+ours+"?")
-		}
+		r := call(t, []string{name + "=S3CRET"}, "acl")
+		requireUsageError(t, r, name+" is not read; is it meant for "+ours+"?")
+		require.NotContains(t, r.err, "S3CRET")
+
+		require.Zero(t, call(t, []string{name + "=x"}, "help", "run").code)
 	}
+}
+
+func TestVariables_ThoseOfOthersAreAccepted(t *testing.T) {
+	for who, names := range map[string]string{
+		"Kubernetes": "PORT SERVICE_HOST SERVICE_PORT PORT_6379_TCP SENTINEL_PORT SENTINEL_SERVICE_PORT_REDIS NODES_SERVICE_HOST",
+		"run":        "NAME FENCE UNTIL TICK KEPT INHERITED",
+		"chaos":      "ACTION NODE HOST PORT INDEX",
+		"a script":   "VERSION REDIS_IMAGE BIN HOME URL",
+	} {
+		env := []string{"OTHER_NODE=1", "REDIS_TTL=1"}
+		for name := range strings.FieldsSeq(names) {
+			env = append(env, "REDLOCK_"+name+"=1")
+		}
+
+		r := call(t, env, "acl")
+		require.Zero(t, r.code, "%s: %s", who, r.err)
+		require.Empty(t, r.err, who)
+	}
+}
+
+// A service may share its environment with the command.
+func TestFromEnv_TakesNoVariableOfTheCommandForATypo(t *testing.T) {
+	parser, err := (&app{flags: &grammar{}}).parser()
+	require.NoError(t, err)
+	for _, flag := range flagNames(parser.Model) {
+		t.Setenv(config.Name(flag), "")
+	}
+	t.Setenv("REDLOCK_NODES", "h")
+
+	l, err := redlock.FromEnv(redlock.WithKeyPrefix("shop:"))
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
 }
 
 func TestInvalidUTF8IsRefused(t *testing.T) {

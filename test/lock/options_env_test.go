@@ -50,14 +50,11 @@ func TestFromEnv_ReadsAllVariables_OnRedis(t *testing.T) {
 	setenv(t, map[string]string{
 		"REDLOCK_NODES": `"` + server.Addr() + `/1"` + "\r", "REDLOCK_PASSWORD_FILE": file, "REDLOCK_PREFIX": "shop:",
 		"REDLOCK_MAX_TTL": "1m", "REDLOCK_TTL": "40s", "REDLOCK_NODE_TIMEOUT": "0s", "REDLOCK_LIST_VERSION": "0", "REDLOCK_BEST_EFFORT": "no",
-		"REDLOCK_NODE": "x",
 	})
 
-	var log bytes.Buffer
-	l, err := redlock.FromEnv(logTo(&log))
+	l, err := redlock.FromEnv()
 	require.NoError(t, err)
 	defer l.Close()
-	require.Contains(t, log.String(), "REDLOCK_NODE is not read; is it meant for REDLOCK_NODES?")
 
 	require.NoError(t, l.InitForce(t.Context()))
 	lease := acquire(t, l, "job")
@@ -107,6 +104,7 @@ func TestFromEnv_RefusesBadVariables(t *testing.T) {
 		words []string
 	}{
 		"none":                {nil, []string{"REDLOCK_NODES", "redis1:6379"}},
+		"a misspelt name":     {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PERFIX": "shop:"}, []string{"REDLOCK_PERFIX", "REDLOCK_PREFIX"}},
 		"only commas":         {map[string]string{"REDLOCK_NODES": ",,"}, []string{"REDLOCK_NODES"}},
 		"kept by redlock run": {map[string]string{"REDLOCK_KEPT": "credentials"}, []string{"REDLOCK_NODES", "the outer redlock does not pass passwords"}},
 		"an address":          {map[string]string{"REDLOCK_NODES": "redis://u:S3CRET@h:x"}, []string{"REDLOCK_NODES"}},

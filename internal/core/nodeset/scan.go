@@ -25,6 +25,8 @@ type Search struct {
 	// Glob is the pattern for the keys, without a bucket's hash tag. See [backend.GlobMatches] and
 	// [backend.GlobEscape].
 	Glob string
+	// Unpaced leaves out the pauses between pages. It is for a scan whose context ends it within seconds.
+	Unpaced bool
 	// Peek is optional. It returns a script that reads a key, or nil. The scan sets its Keys and runs it on
 	// its own connection. Such a key is not passed to Found; Peeked gets it instead, if the script returns a text.
 	Peek   func(at *node.Voter, key string) *backend.Evaluation
@@ -245,8 +247,8 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 		if refusal != nil || err != nil {
 			return refusal, err
 		}
-		if w.done {
-			break
+		if w.done || w.Unpaced {
+			continue
 		}
 
 		// Leave the server idle for as long as it worked on the page. One round trip is subtracted because it was no

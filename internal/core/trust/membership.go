@@ -45,6 +45,8 @@ type Membership struct {
 	// These only choose the words of errors and notices.
 	wasInUse atomic.Bool // a node has voted, or has shown a seal that this client did not write
 	hasVoted atomic.Bool // a node has been found out of quarantine
+	metSeal  atomic.Bool // a node had a seal when this client first read it
+	metNone  atomic.Bool // a node had none then
 }
 
 // NewMembership returns a Membership whose nodes have not been checked yet.

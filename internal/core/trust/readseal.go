@@ -58,6 +58,9 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) Verdict {
 	before := n.seal.read
 	n.seal.read = now.Instant
 	n.leftEmpty = false
+	if before == (clock.Instant{}) {
+		n.members.recordFirstSeal(r.Seal)
+	}
 
 	// Nearly every check ends here. The Membership's mutex is taken only while some node's seal is in question.
 	if n.seal.isStillAccepted(r) {

@@ -27,6 +27,18 @@ func (m *Membership) Survey() Survey {
 	return Survey{IsInForce: isInForce, WasInUse: m.wasInUse.Load(), SealsSoon: m.sealsSoon(), Unverified: m.unverifiedError(), Sealers: m.sealers()}
 }
 
+// recordFirstSeal records the seal that a node had when it was first read, or "" for none.
+func (m *Membership) recordFirstSeal(text string) {
+	if text == "" {
+		m.metNone.Store(true)
+	} else {
+		m.metSeal.Store(true)
+	}
+}
+
+// WasUnsealed reports whether nodes have been read, and none had a seal before this client came.
+func (m *Membership) WasUnsealed() bool { return m.metNone.Load() && !m.metSeal.Load() }
+
 // sealsSoon reports whether the nodes that need a seal can be sealed now, or may be once the pending checks finish.
 func (m *Membership) sealsSoon() bool {
 	if !m.needsAttention.Load() || !m.letsStatesSeal() || m.nForeign.Load() > 0 {

@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,18 +27,7 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		defer cancel()
 	}
 
-	// The error of Scan is not needed: if the scan ends early, failed says which nodes it has not finished.
-	ours := make([]bool, len(s.Voters))
-	others := make([][]string, len(s.Voters))
-	failed, _ := s.Scan(limited, nodeset.Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
-		if i := at.Config().Index; key == s.Deployment.SealKey {
-			ours[i] = true
-		} else {
-			others[i] = append(others[i], strings.TrimPrefix(key, backend.SealPrefix))
-		}
-		return nil
-	}})
-
+	ours, others, failed := scanSeals(limited, s, false)
 	for _, i := range nodes {
 		r := &reports[i]
 		switch {
@@ -57,6 +47,34 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 	}
 }
 
+// scanSeals returns for each node whether it has our seal, the prefixes of its other seals, and why its scan ended early.
+func scanSeals(ctx context.Context, s *nodeset.Set, unpaced bool) (ours []bool, others [][]string, failed []error) {
+	ours = make([]bool, len(s.Voters))
+	others = make([][]string, len(s.Voters))
+
+	// The error of Scan is not needed, since failed says which nodes it has not finished.
+	failed, _ = s.Scan(ctx, nodeset.Search{Glob: backend.SealPrefix + "*", Unpaced: unpaced, Found: func(at *node.Voter, key string) error {
+		if i := at.Config().Index; key == s.Deployment.SealKey {
+			ours[i] = true
+		} else {
+			others[i] = append(others[i], strings.TrimPrefix(key, backend.SealPrefix))
+		}
+		return nil
+	}})
+	return ours, others, failed
+}
+
+// OtherPrefixes returns the sorted prefixes other than that of s for which a node has a seal. If no node was read to its
+// end, err says why. It reads as fast as it can, so ctx must end soon.
+func OtherPrefixes(ctx context.Context, s *nodeset.Set) (prefixes []string, err error) {
+	_, others, failed := scanSeals(ctx, s, true)
+	prefixes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(others...))))
+	if slices.Contains(failed, nil) {
+		return prefixes, nil
+	}
+	return prefixes, errors.Join(failed...)
+}
+
 // judgePrefixes adds the findings about r.OtherPrefixes. lacksOurs says that the node has no seal for our prefix, so
 // either the prefix is new or it is the wrong one.
 func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
@@ -67,16 +85,16 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 	const noExclusion = ": clients with different prefixes do not exclude each other"
 	samePrefixAdvice := "give all clients that share locks the same prefix with " + prefixSetting()
 	if lacksOurs {
-		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+noExclusion, samePrefixAdvice)
+		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", ListPrefixes(r.OtherPrefixes), s.Prefix)+noExclusion, samePrefixAdvice)
 	} else {
-		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+noExclusion, "nothing, for other applications or environments; otherwise "+samePrefixAdvice)
+		r.add(Info, "it is also sealed for "+ListPrefixes(r.OtherPrefixes)+noExclusion, "nothing, for other applications or environments; otherwise "+samePrefixAdvice)
 	}
 
 	nested := slices.DeleteFunc(slices.Clone(r.OtherPrefixes), func(other string) bool {
 		return !strings.HasPrefix(other, s.Prefix) && !strings.HasPrefix(s.Prefix, other)
 	})
 	if len(nested) > 0 {
-		r.add(Warning, fmt.Sprintf("the same key can be locked under %q and under %s, since one begins with the other", s.Prefix, listPrefixes(nested)),
+		r.add(Warning, fmt.Sprintf("the same key can be locked under %q and under %s, since one begins with the other", s.Prefix, ListPrefixes(nested)),
 			"use one prefix, or prefixes that do not begin with one another")
 	}
 }
@@ -87,8 +105,8 @@ func prefixSetting() string { return diag.ForReader("WithKeyPrefix", "--prefix")
 // maxPrefixesShown is the maximum number of prefixes that a finding names.
 const maxPrefixesShown = 10
 
-// listPrefixes formats one or more prefixes for use in a sentence.
-func listPrefixes(prefixes []string) string {
+// ListPrefixes formats one or more prefixes for use in a sentence.
+func ListPrefixes(prefixes []string) string {
 	if len(prefixes) == 1 {
 		return fmt.Sprintf("the prefix %.128q", prefixes[0])
 	}
