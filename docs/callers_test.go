@@ -150,7 +150,7 @@ func TestNotifyUnit(t *testing.T) {
 
 		said := s.run(t, debianPython+" '"+checkout(t)+"/docs/testdata/notify.py' 2>&1")
 
-		require.Equal(t, "the leader's program: watchdog 0, notified 1\n"+
+		require.Equal(t, "the leader's program: watchdog 1, notified 1\n"+
 			"READY=1 from another process than the main one\n"+
 			"the standby has sent nothing\n"+
 			"HUP to the main process reaches the program\n"+

@@ -44,7 +44,7 @@ type runCmd struct {
 	StopTimeout *duration `help:"How long processes left behind by a stopped command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. By default 30s, or no limit with --all." placeholder:"D" name:"stop-timeout"`
 	CommandOnly bool      `help:"Forward signals to the command alone, which is the default. With --no-signal-command-only its descendants get them too. Either way Ctrl-C reaches its whole process group, and a lost lease stops every process." default:"true" negatable:"" name:"signal-command-only"`
 	Verbose     bool      `help:"Log when the lock is acquired and released." short:"v"`
-	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run. A start that is dropped because of a wrong time zone is still reported." short:"q"`
+	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run." short:"q"`
 	Shared      bool      `help:"Acquire a read lock, shared with other runs that use --shared. A run without this flag is exclusive. A read lock has no label, and REDLOCK_FENCE is empty."`
 	Label       string    `help:"The text that identifies this holder in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 
@@ -62,9 +62,8 @@ type runCmd struct {
 	rest      supervise.Rest // what happens to leftover processes without --all
 	granted   time.Time      // when the lock was acquired, for --verbose
 
-	hasQuorumWait  bool   // --quorum-wait is above 0
-	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
-	wrongZoneNote  string // why the guessed zone has dropped this start; always printed
+	hasQuorumWait  bool // --quorum-wait is above 0
+	mustReportSkip bool // a skip is printed in spite of --quiet and an exit code of 0
 }
 
 // check validates the flags and fills in defaults, before anything is locked.
@@ -180,7 +179,7 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 
 	// A host that skips the command drops its deferred outage warnings, or cron would send mail from every host.
 	if err != nil && failureOf(err).Status == exitHeld {
-		c.wrongZoneNote = c.explainZone(a, l, begin, err)
+		err = c.blameZone(a, l, begin, err)
 	} else {
 		defer log.flush()
 	}
@@ -229,9 +228,7 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	case exitHeld:
 		alarming := c.classifySkip(&f, err)
 		switch {
-		// A dropped start, a skip inside another job and JSON are printed even with --quiet.
-		case c.wrongZoneNote != "":
-			f.Text += "; " + c.wrongZoneNote
+		// A skip inside another job and JSON are printed even with --quiet.
 		case c.mustReportSkip || a.flags.JSON:
 		case c.Quiet, f.Status == exitOK && !alarming:
 			return exitError(f.Status) // silent, like flock -n

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -66,6 +68,8 @@ func TestScheduleUsage(t *testing.T) {
 		`--schedule "@reboot": @reboot has no ticks`: {"--schedule", "@reboot"},
 		`--schedule "": it needs 5 fields`:           {"--schedule", ""},
 		`--time-zone "Berlin" is not a known`:        {"--schedule", "@daily", "--time-zone", "Berlin"},
+		"the ? is in the month field":                {"--schedule", "0 3 * * ? *"},
+		"--once-per is 0":                            {"--once-per", "0s"},
 		"--time-zone needs --schedule":               {"--time-zone", "UTC"},
 		"--shared and --schedule":                    {"--schedule", "@daily", "--shared"},
 		"--exit-failed 256":                          {"--exit-failed", "256"},
@@ -367,7 +371,43 @@ func TestReset(t *testing.T) {
 	require.Contains(t, r.out, "nothing to end")
 	require.Equal(t, said{out: "ran\n"}, monthly())
 	require.Equal(t, "succeeded, reset", f.history(t)[1].result())
-	require.JSONEq(t, `{"name": "job", "period": true, "crash_pause": false, "future_tick": false}`, call(t, f.env, "reset", "job", "--yes", "--json").out)
+	require.JSONEq(t, `{"name": "job", "period": true, "crash_pause": false, "future_tick": false, "time_zone": false}`, call(t, f.env, "reset", "job", "--yes", "--json").out)
+}
+
+func TestHistory_MarksTheRunsOfAQuarantineAsUncertain(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	require.Zero(t, f.job(t, "true", "--once-per", "1h").code)
+
+	for _, addr := range f.addrs() {
+		admin := redis.NewClient(&redis.Options{Addr: addr})
+		require.NoError(t, errors.Join(admin.Del(t.Context(), "redlock:seal:lock:").Err(), admin.Close()))
+	}
+
+	r := call(t, f.env, "history", "job")
+	require.Equal(t, exitNoQuorum, r.code)
+	require.Contains(t, r.out, "succeeded")
+	require.Contains(t, r.err, "these runs are uncertain")
+	require.Regexp(t, `(?s)"succeeded".*"error".*uncertain`, call(t, f.env, "history", "--json", "job").out)
+}
+
+// The server has the policy of most hosted services, and evicts all that it may.
+func TestRun_KeepsItsRecordOnAFullServer(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	require.Zero(t, f.job(t, "true", "--once-per", "1h").code)
+
+	for _, addr := range f.addrs() {
+		admin := redis.NewClient(&redis.Options{Addr: addr})
+		require.NoError(t, admin.Do(t.Context(), "CONFIG", "SET", "maxmemory-policy", "volatile-lru").Err())
+		require.NoError(t, admin.Do(t.Context(), "CONFIG", "SET", "maxmemory", "1").Err())
+		require.Eventually(t, func() bool { return admin.Exists(t.Context(), "redlock:r:lock:job").Val() == 0 }, time.Minute, 10*time.Millisecond)
+		require.NoError(t, errors.Join(admin.Do(t.Context(), "CONFIG", "SET", "maxmemory", "0").Err(), admin.Close()))
+	}
+
+	r := f.job(t, "echo ran", "--once-per", "1h", "-n")
+	require.Equal(t, exitHeld, r.code, r.err)
+	require.Contains(t, r.err, "was run already in this period")
 }
 
 func TestResetEndsACrashPause(t *testing.T) {

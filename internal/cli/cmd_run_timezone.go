@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file chooses the time zone of --schedule, and explains a start that is dropped because the choice was wrong.
+// This file chooses the time zone of --schedule, and fails a start that is dropped because the choice was wrong.
 //
 // Unless the user names a zone, it is a guess: cronie counts in CRON_TZ, schedulers in containers mostly in TZ, and
 // Debian's cron in neither. The guess must stay as it is, since hosts that disagree about a tick would both run it.
@@ -101,11 +101,11 @@ func hostZone(path string) *time.Location {
 
 const giveZone = "give --time-zone with the zone in which your scheduler counts, on all hosts"
 
-// explainZone returns why the guessed zone has probably dropped the start at the given time, or "" if the start was
-// skipped for an ordinary reason. skip is the error of the acquire.
-func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip error) string {
+// blameZone returns an error of the configuration if the guessed zone has probably dropped the start at the given time.
+// Otherwise it returns skip, the error of the acquire.
+func (c *runCmd) blameZone(a *app, l *redlock.Locker, start time.Time, skip error) error {
 	if c.guess == nil {
-		return ""
+		return skip
 	}
 
 	job, _ := l.Job(a.ctx, c.Name)
@@ -117,7 +117,7 @@ func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip er
 	// A wrong zone drops a start by giving it a tick that has had its run. If the tick had none, the zone is not to
 	// blame.
 	if len(job.Runs) == 0 || job.Runs[0].Tick.Before(marker.TickAt(c.schedule, start)) {
-		return ""
+		return skip
 	}
 
 	var runs []crontab.Run
@@ -125,13 +125,17 @@ func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip er
 		runs = append(runs, crontab.Run{Start: r.Start, Missed: r.Missed > 0})
 	}
 	other := crontab.OtherZone(c.Schedule, c.guess.zone, c.guess.otherLikelyZones(a), start, runs)
-	switch {
-	case other == nil:
-		return ""
-	case other.String() == "": // the zone has no name that could be advised
-		return fmt.Sprintf("this start is dropped: %s, but the job's starts fit another zone; %s", c.guess.describe(), giveZone)
+	if other == nil {
+		return skip
 	}
-	return fmt.Sprintf("this start is dropped: %s, but the start fits %v; %s, probably --time-zone %v", c.guess.describe(), other, giveZone, other)
+
+	fits, advice := "the job's starts fit another zone", giveZone
+	if other.String() != "" { // an offset has no name that could be advised
+		fits = "the start fits " + other.String()
+		advice += ", probably --time-zone " + other.String()
+	}
+	text := fmt.Sprintf("%q was run already for its tick, so this start is dropped: %s, but %s; %s, and then run %s", c.Name, c.guess.describe(), fits, advice, resetLine(c.Name))
+	return &rewordedError{text, redlock.ErrConfig}
 }
 
 // noteZone adds the guessed zone to the warning about missed ticks, since a wrong guess has ticks at which nothing starts.

@@ -43,13 +43,31 @@ func TestRun_ReportsAStartDroppedByAGuessedZone(t *testing.T) {
 	job := func(flags ...string) said { return f.job(t, "echo ran", append(flags, "--schedule", schedule)...) }
 	require.Equal(t, said{out: "ran\n"}, job())
 	nextSecond()
-	for flags, code := range map[string]int{"": exitHeld, "--exit-held 0": 0, "--exit-done 0": 0, "--exit-held 0 -q": 0, "--json": exitHeld} {
+	for _, flags := range []string{"", "--exit-held 0", "--exit-done 0", "--exit-held 0 -q", "--json"} {
 		r := job(strings.Fields(flags)...)
-		require.Equal(t, code, r.code, flags)
-		require.Regexp(t, `this start is dropped: .* zone Asia/Dubai, because of \$CRON_TZ, .*--time-zone`, r.err, flags)
+		require.Equal(t, exitConfig, r.code, flags)
+		require.Regexp(t, `this start is dropped: .* zone Asia/Dubai, because of \$CRON_TZ, .*--time-zone.* redlock reset job --yes`, r.err, flags)
 	}
 	require.Equal(t, said{}, job("--exit-held", "0", "--time-zone", "Asia/Dubai"), "a zone that the user names is no guess")
+
+	require.Contains(t, call(t, f.env, "reset", "job", "--yes").out, "forgot the time zone")
 	require.Equal(t, "ran\n", job("--time-zone", "Asia/Tokyo").out, "the advice works")
+}
+
+func TestRun_RefusesAHostInAnotherZone(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	schedule, _ := daily()
+	start := func(variable string, flags ...string) said {
+		host := fleet{env: append(slices.Clone(f.env), variable)}
+		return host.job(t, "echo ran", append(flags, "--schedule", strings.TrimPrefix(schedule, "TZ=UTC "), "--exit-held", "0")...)
+	}
+	require.Equal(t, said{out: "ran\n"}, start("TZ=Etc/GMT-1"))
+	require.Equal(t, said{}, start("TZ=UTC", "--time-zone", "Africa/Lagos"), "one zone by another name")
+
+	r := start("TZ=UTC")
+	require.Equal(t, exitConfig, r.code)
+	require.Regexp(t, `UTC \(\+00:00\).* differs from Etc/GMT-1 \(\+01:00\).*redlock reset`, r.err)
 }
 
 // With --rerun, a run that has not ended refuses nobody, so the dropped start only finds the lock held.

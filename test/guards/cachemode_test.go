@@ -77,6 +77,25 @@ func (c cache) runJob(l *redlock.Locker) error {
 	return l.Do(c.t.Context(), "job", func(context.Context) error { return nil }, redlock.WithOncePer(time.Hour))
 }
 
+// evictCrashMarker lets a holder crash, and then evicts its marker. Unlike a run record, that has a TTL.
+func (c cache) evictCrashMarker() {
+	l := c.client()
+	_, err := l.Acquire(c.t.Context(), "x", redlock.WithCrashPause(time.Hour))
+	require.NoError(c.t, err)
+	require.NoError(c.t, l.Close())
+
+	time.Sleep(time.Minute)
+	c.EvictAll()
+}
+
+func (c cache) skipsPause(l *redlock.Locker) string {
+	_, err := l.TryAcquire(c.t.Context(), "x", redlock.WithCrashPause(time.Hour))
+	if err != nil {
+		require.ErrorIs(c.t, err, redlock.ErrHeld)
+	}
+	return violationIf(err == nil, "no pause follows a crash")
+}
+
 func violationIf(violated bool, what string) string {
 	if violated {
 		return what
@@ -316,9 +335,8 @@ func scenarioEvictedCounterMoves(t *testing.T) string {
 
 func scenarioRecordEvicted(t *testing.T) string {
 	return onCache(t, func(c cache) string {
-		require.NoError(c.t, c.runJob(c.client()))
-		c.EvictAll()
-		return violationIf(c.runJob(c.client()) == nil, "a job runs twice")
+		c.evictCrashMarker()
+		return c.skipsPause(c.client())
 	})
 }
 
@@ -336,23 +354,21 @@ func scenarioJobOnAllkeys(t *testing.T) string {
 
 func scenarioEvictedRecordMoves(t *testing.T) string {
 	return onCache(t, func(c cache) string {
-		require.NoError(c.t, c.runJob(c.client()))
-		c.EvictAll()
+		c.evictCrashMarker()
 		l := cache{memnode.New("next", nil), c.t}.client(redlock.WithListVersion(1))
 		require.NoError(c.t, l.Reconfigure(c.t.Context(), []redlock.Node{redlock.NodeOver(c.Dialer())}))
 		time.Sleep(time.Minute)
-		return violationIf(c.runJob(l) == nil, "a job runs twice")
+		return c.skipsPause(l)
 	})
 }
 
 func scenarioEvictedRecordLeavesCacheMode(t *testing.T) string {
 	return onCache(t, func(c cache) string {
-		require.NoError(c.t, c.runJob(c.client()))
-		c.EvictAll()
+		c.evictCrashMarker()
 		l := c.defaultClient()
 		require.NoError(c.t, l.Reseal(c.t.Context()))
 		time.Sleep(time.Minute)
-		return violationIf(c.runJob(l) == nil, "a job runs twice")
+		return c.skipsPause(l)
 	})
 }
 
