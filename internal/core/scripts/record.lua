@@ -14,14 +14,11 @@ end
 local t = redis.call('TIME')
 local now, copy, index = t[1] * 1000 + math.floor(t[2] / 1000), KEYS[4], KEYS[5]
 -- include lib/lasting.lua
-if index then
-  pcall(sweep) -- a read must work on a server that refuses writes
-end
 
 -- The marker expires with its period, which is how clients of 0.8 read it. Its copy stands in after an eviction.
 local marker, left = redis.call('GET', KEYS[2]) or '', redis.call('PTTL', KEYS[2])
 local copied = marker == '' and copy and redis.call('GET', copy) --mutant:MarkerEvicted false
-local copy_left = copied and (redis.call('ZSCORE', index, copy) or 0) - now
+local copy_left = copied and (tonumber(redis.pcall('ZSCORE', index, copy)) or 0) - now
 if copied and copy_left > 0 then
   marker, left = copied, copy_left
 end

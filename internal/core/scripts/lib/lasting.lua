@@ -1,14 +1,7 @@
 -- The lasting keys of jobs. Under a volatile-* policy a server evicts any key that has a TTL, so these have none. A
 -- sorted set, the index, has the end of each in ms of this server's TIME, and every call for a job clears some that
 -- have ended. They are not in KEYS, but share the index's hash tag.
--- reads: index; now, in ms
-
--- Write a lasting key. The index comes first, so that no key is left which nothing clears.
-local function keep(key, value, ttl)
-  redis.call('ZADD', index, string.format('%.0f', now + ttl), key)
-  redis.call('SET', key, value)
-  --mutant:EvictableRecord redis.call('PEXPIRE', key, ttl)
-end
+-- reads: index, or nil for a record that is no job's; now, in ms
 
 -- Clear the keys that have ended. The limit is on how long one call blocks the server; a run adds at most two.
 local function sweep()
@@ -19,5 +12,16 @@ local function sweep()
       delete(key)
     end
     redis.call('ZREM', index, key)
+  end
+end
+local can_sweep = index and pcall(sweep) -- a read must work on a server that refuses writes
+
+-- Write a lasting key. On a server that lacks sorted sets nothing would clear it, so there it gets a TTL after all.
+local function keep(key, value, ttl)
+  local is_listed = can_sweep and type(redis.pcall('ZADD', index, string.format('%.0f', now + ttl), key)) == 'number'
+  if is_listed then --mutant:EvictableRecord false
+    redis.call('SET', key, value)
+  else
+    redis.call('SET', key, value, 'PX', ttl)
   end
 end
