@@ -2,6 +2,7 @@ package cronlock
 
 import (
 	"context"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -16,62 +17,90 @@ import (
 // however late a host is. The context of work is cancelled if the lock is lost. AddJob logs the same events as [Job],
 // and also ticks that no host ran; those are not made up.
 //
-// The parser of schedule reads spec, so a seconds field, [cron.WithLocation] and a CRON_TZ prefix apply. All hosts must
-// use the same time zone. A time of day that daylight saving repeats runs once, and one that it skips runs at the moment
-// of the jump. A spec whose minute or hour begins with a star follows real time.
+// The ticks are the times at which schedule alone would run the job. So its parser, [cron.WithLocation] and a CRON_TZ
+// prefix apply, a time of day that daylight saving skips has no run, and one that it repeats has two. A host whose time
+// zone differs from that of the job's last run logs a *[redlock.ConfigError], and does not run the job.
 //
-// AddJob returns a *[redlock.ConfigError] for "@every", which gives the hosts no ticks in common. The schedule of a
-// custom parser is used as it is, and must give all hosts the same times.
+// An interval such as "@every 15m" gives the hosts no ticks in common. It becomes the job's period, unless opts have one.
+//
+// AddJob returns a *redlock.ConfigError if schedule has a job of that name already, unless both have ticks and their
+// specs differ.
 //
 // Hosts that use Job with only a spread neither read nor write run records. While any of them remain, pass their
 // spread to AddJob as [redlock.WithMinHold], and pass [redlock.WithQuorumWait] with 0, since a late run would repeat theirs.
 func AddJob(schedule *cron.Cron, spec string, l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) (cron.EntryID, error) {
-	ticks, err := ticksOf(schedule, spec)
+	parsed, err := parse(schedule, spec)
 	if err != nil {
 		return 0, err
 	}
+	if isTaken(schedule, parsed, l, name) {
+		return 0, jobs.SharedName(name)
+	}
 
 	opts = jobs.Scheduled(opts)
+	added := &job{locker: l, name: name, logger: logger, work: work}
+	if interval := intervalOf(parsed); interval > 0 {
+		opts, err = jobs.WithInterval(l, name, opts, interval)
+		if err != nil {
+			return 0, err
+		}
+		added.options = func() []redlock.LockOption { return opts }
+		return schedule.Schedule(parsed, added), nil
+	}
+
+	ticks := ticksOf(parsed, schedule.Location())
 	var entry atomic.Int64 // a schedule that is running may start the job before its id is known
-	id := schedule.Schedule(ticks, cron.FuncJob(func() {
+	added.options = func() []redlock.LockOption {
 		due := schedule.Entry(cron.EntryID(entry.Load())).Prev // cron gives a job no argument, so its due time is read here
-		run(l, name, logger, work, jobs.WithTick(opts, ticks, due))
-	}))
+		return jobs.WithTick(opts, ticks, due)
+	}
+	id := schedule.Schedule(parsed, added)
 	entry.Store(int64(id))
 	return id, nil
 }
 
-// ticksOf parses spec. A Cron does not expose its parser, so an empty job is added and removed.
-func ticksOf(schedule *cron.Cron, spec string) (cron.Schedule, error) {
+// parse parses spec. A Cron does not expose its parser, so an empty job is added and removed.
+func parse(schedule *cron.Cron, spec string) (cron.Schedule, error) {
 	id, err := schedule.AddFunc(spec, func() {})
 	if err != nil {
 		return nil, err
 	}
 	defer schedule.Remove(id)
 
-	switch parsed := schedule.Entry(id).Schedule.(type) {
-	case cron.ConstantDelaySchedule:
-		return nil, &redlock.ConfigError{What: "schedule", Value: spec, Rule: "counts from the start of the program, so the hosts have no ticks in common; " +
-			`give times of day such as "*/15 * * * *", or use cronlock.Lead, or cronlock.Job with redlock.WithOncePer`}
-	case *cron.SpecSchedule:
-		zone := parsed.Location
-		if zone == time.Local { // the spec names no zone
-			zone = schedule.Location()
+	return schedule.Entry(id).Schedule, nil
+}
+
+// isTaken reports whether schedule has a job of that name, with which a new one would compete for its runs.
+func isTaken(schedule *cron.Cron, parsed cron.Schedule, l *redlock.Locker, name string) bool {
+	for _, entry := range schedule.Entries() {
+		other, ok := entry.Job.(*job)
+		if !ok || other.locker != l || other.name != name {
+			continue
 		}
-
-		// In a zone, cron's schedule may tick twice for a repeated time of day. So it computes in UTC, and InZone applies the zone.
-		utc := *parsed
-		utc.Location = time.UTC
-		return marker.InZone(&utc, spec, zone), nil
-	default:
-		return inLocation{parsed, schedule.Location()}, nil
+		if reflect.DeepEqual(entry.Schedule, parsed) || intervalOf(entry.Schedule) > 0 || intervalOf(parsed) > 0 {
+			return true
+		}
 	}
+	return false
 }
 
-// inLocation gives a custom schedule its times in the Cron's location, as the Cron itself does.
-type inLocation struct {
-	schedule cron.Schedule
-	zone     *time.Location
+// intervalOf returns the interval of a schedule that counts from the start of the program, and 0 for one with ticks.
+func intervalOf(parsed cron.Schedule) time.Duration {
+	switch s := parsed.(type) {
+	case cron.ConstantDelaySchedule:
+		return s.Delay
+	case *cron.SpecSchedule:
+		return 0
+	}
+	return marker.IntervalOf(parsed, parsed.Next(time.Now()))
 }
 
-func (s inLocation) Next(t time.Time) time.Time { return s.schedule.Next(t.In(s.zone)) }
+// ticksOf returns the ticks of a schedule in a Cron with that location.
+func ticksOf(parsed cron.Schedule, location *time.Location) redlock.Schedule {
+	if crontab, ok := parsed.(*cron.SpecSchedule); ok {
+		return jobs.InZones(parsed, location, jobs.Crontab(*crontab).Zone(location))
+	}
+
+	// A custom schedule may count in a zone of its own, and then answers in it.
+	return jobs.InZones(parsed, location, parsed.Next(time.Now().In(location)).Location())
+}

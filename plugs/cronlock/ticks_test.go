@@ -37,12 +37,11 @@ func (noon) Next(t time.Time) time.Time {
 	return time.Date(year, month, day, 12, 0, 0, 0, t.Location())
 }
 
-// Three hosts run each schedule, and two of them are late. The times are UTC, in the year 2000, in which Berlin's
-// clocks jumped at 01:00 on 26 March and on 29 October.
+// Three hosts run each schedule, and two of them are late. The times are UTC, in the year 2000.
 func TestEachTickRunsOnce(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	require.NoError(t, err)
-	inBerlin, inUTC := cron.WithLocation(berlin), cron.WithLocation(time.UTC)
+	inBerlin := cron.WithLocation(berlin)
 
 	for name, c := range map[string]struct {
 		spec    string
@@ -59,14 +58,6 @@ func TestEachTickRunsOnce(t *testing.T) {
 			[]string{"01-02 00:01:00", "01-02 00:02:00", "01-02 00:03:00", "01-02 00:04:10"}},
 		"seconds": {"*/2 * * * * *", []cron.Option{cron.WithSeconds()}, "01-02 00:00:01", 4 * time.Second, 1500 * time.Millisecond,
 			[]string{"01-02 00:00:02", "01-02 00:00:04"}},
-		"a repeated hour": {"0,30 2 * * *", []cron.Option{inBerlin}, "10-28 12:00:00", 24 * time.Hour, 20 * time.Minute,
-			[]string{"10-29 00:00:00", "10-29 00:30:00"}},
-		"a repeated hour by CRON_TZ": {"CRON_TZ=Europe/Berlin 30 2 * * *", []cron.Option{inUTC}, "10-28 12:00:00", 48 * time.Hour, time.Hour,
-			[]string{"10-29 00:30:00", "10-30 01:30:00"}},
-		"hourly through a repeated hour": {"30 * * * *", []cron.Option{inBerlin}, "10-29 00:00:00", 3 * time.Hour, 20 * time.Minute,
-			[]string{"10-29 00:30:00", "10-29 01:30:00", "10-29 02:30:00"}},
-		"a skipped hour": {"30 2 * * *", []cron.Option{inBerlin}, "03-25 12:00:00", 48 * time.Hour, time.Hour,
-			[]string{"03-26 01:00:00", "03-27 00:30:00"}},
 		"a parser of the user's": {"noon", []cron.Option{inBerlin, cron.WithParser(noon{})}, "01-02 00:00:00", 48 * time.Hour, 2 * time.Hour,
 			[]string{"01-02 11:00:00", "01-03 11:00:00"}},
 	} {
@@ -127,16 +118,37 @@ func TestARunByHandReadsACustomScheduleInTheCronsLocation(t *testing.T) {
 	})
 }
 
-func TestAddJobRefusesWhatHasNoTicks(t *testing.T) {
-	l, _ := redlocktest.NewLocker(t, 3)
-	schedule := cron.New()
-	_, err := cronlock.AddJob(schedule, "@every 15m", l, "job", cron.DiscardLogger, nil)
-	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "cronlock.Lead")
+func TestAddJob_Refuses(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	for name, c := range map[string]struct{ first, second, want string }{
+		"what the parser refuses":        {"", "at three", "expected exactly 5 fields"},
+		"an interval that is no period":  {"", "@every 9000h", "would run on every host"},
+		"a second job with one schedule": {"0 0 * * *", "@daily", "shares its name"},
+		"an interval beside ticks":       {"0 0 * * *", "@every 1h", "shares its name"},
+		"ticks beside an interval":       {"@every 1h", "0 0 * * *", "shares its name"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			schedule := cron.New()
+			if c.first != "" {
+				_, err := cronlock.AddJob(schedule, c.first, l, "job", cron.DiscardLogger, nil)
+				require.NoError(t, err)
+			}
+			before := len(schedule.Entries())
 
-	_, err = cronlock.AddJob(schedule, "at three", l, "job", cron.DiscardLogger, nil)
-	require.ErrorContains(t, err, "expected exactly 5 fields", "the parser's own error")
-	require.Empty(t, schedule.Entries())
+			_, err := cronlock.AddJob(schedule, c.second, l, "job", cron.DiscardLogger, nil)
+			require.ErrorContains(t, err, c.want)
+			require.Len(t, schedule.Entries(), before)
+		})
+	}
+}
+
+func TestAddJob_AcceptsOneNameOrOneScheduleTwice(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 1)
+	schedule := cron.New()
+	for _, job := range [][2]string{{"0 3 * * 1-5", "report"}, {"0 9 * * 0,6", "report"}, {"0 9 * * 0,6", "backup"}} {
+		_, err := cronlock.AddJob(schedule, job[0], l, job[1], cron.DiscardLogger, nil)
+		require.NoError(t, err)
+	}
 }
 
 func TestAddJob_LogsFailedMissedAndOverdueRunsAsErrors(t *testing.T) {

@@ -27,36 +27,31 @@ func nodes() []redlock.Node {
 	return all.Nodes()
 }
 
-func ExampleNewLocker() {
+func ExampleNewScheduler() {
 	locker, err := redlock.New(nodes())
 	if err != nil {
 		panic(err)
 	}
 	defer locker.Close()
 	done := make(chan struct{})
-	report := func(ctx context.Context) error {
+	report := func(ctx context.Context) error { // ctx is cancelled if the lock is lost
 		defer close(done)
 		fmt.Println("the report is written:", ctx.Err())
 		return nil
 	}
 
-	locks := gocronlock.NewLocker(locker, 5*time.Second) // replicas tick within 5 s
-	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks))
+	scheduler, err := gocronlock.NewScheduler(locker)
 	if err != nil {
 		panic(err)
 	}
-	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(func(ctx context.Context) error {
-		ctx, cancel := locks.Context(ctx, "report") // cancelled if the lock is lost
-		defer cancel()
-		return report(ctx)
-	}), gocron.WithName("report"))
+	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(report), gocron.WithName("report"))
 	if err != nil {
 		panic(err)
 	}
 	scheduler.Start()
 	defer scheduler.Shutdown()
 
-	_ = scheduler.Jobs()[0].RunNow() // run now, for the example
+	_ = scheduler.Jobs()[0].RunNow() // counts as the latest tick, which no host has run
 	<-done
 	// Output: the report is written: <nil>
 }

@@ -1,16 +1,27 @@
 // Package gocronlock runs each job of gocron v2 on only one of several hosts that have the same schedule.
 //
-//	locks := gocronlock.NewLocker(locker, 0)
-//	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locks), gocron.WithMonitorStatus(locks.Monitor(nil)))
+//	scheduler, err := gocronlock.NewScheduler(locker)
 //	…
-//	err = locks.UseTicks(scheduler)
+//	_, err = scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(report), gocron.WithName("report"))
 //
-// Use a [Locker] for jobs at a time of day, such as [gocron.CronJob]. With [Locker.UseTicks], each tick (scheduled time)
-// runs at most once, however late a host is.
+// [NewScheduler] sets all of that up. A [Locker] is its part for a scheduler that you create yourself. With an [Elector]
+// instead, one host runs all jobs until it stops or loses its lock.
 //
-// Use an [Elector] for jobs that count from the start of the program, such as [gocron.DurationJob]. The hosts start
-// those at different times, so each would find the lock free and run the job. With an Elector, one host runs all jobs
-// until it stops or loses its lock.
+// # Ticks and intervals
+//
+// These jobs have ticks: [gocron.CronJob], [gocron.OneTimeJob] with its times, and [gocron.DailyJob], [gocron.WeeklyJob]
+// and [gocron.MonthlyJob] with an interval of 1. The ticks are the times at which gocron alone would run the job, also
+// when the clocks change. Each runs at most once, however late a host is. A host whose time zone differs from that of the
+// job's last run reports a *[redlock.ConfigError], and does not run the job.
+//
+// A run by [gocron.Job.RunNow] or [gocron.WithStartImmediately], or one that gocron queued behind a long run, belongs to
+// the latest tick, and is skipped if that tick has already run.
+//
+// All other jobs count from the start of the program, so the hosts have no ticks in common. [gocron.DurationJob] and
+// "@every" get their interval as a period, and [gocron.DurationRandomJob] its minimum. The rest are refused, unless they
+// have [redlock.WithOncePer].
+//
+// # Faults
 //
 // A job with a tick or a period is not lost to a passing fault of Redis. While no quorum votes, as after a restart, it
 // waits for up to a minute, and not past its next tick if that is known. Pass the job [redlock.WithQuorumWait] for another
@@ -18,9 +29,6 @@
 // without a tick or a period never waits, whatever its options and its Locker's, because it cannot tell whether another
 // host has run it meanwhile.
 // The scheduler's Shutdown, or the end of the job's context, ends the wait.
-//
-// A job that waits holds its slot of [gocron.WithLimitConcurrentJobs], and [gocron.LimitModeReschedule] drops the other
-// jobs meanwhile, even those without a lock. With a limit, use [gocron.LimitModeWait], or pass redlock.WithQuorumWait(0).
 //
 // If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
 // [redlock.WithRerun], a host that asks later in the same tick or period repeats the run; no host waits for that. A run
@@ -54,7 +62,9 @@ type Locker struct {
 	notify func(job string, err error)
 
 	ticks     atomic.Pointer[timetable] // nil without UseTicks
-	monitored atomic.Bool               // whether gocron reports each run's outcome
+	monitored atomic.Bool               // whether each run's outcome is reported
+	starts    jobs.Starts               // used only without ticks
+	own       jobs.OwnRuns
 
 	mu    sync.Mutex
 	held  map[string]*redlock.Lease // by the names of the jobs that run here
@@ -62,15 +72,18 @@ type Locker struct {
 }
 
 // limitAdvice is given after every wait that has run out, since a scheduler does not show whether it has a limit.
-const limitAdvice = "a job that waits holds its slot in gocron, so with a limit of concurrent jobs use LimitModeWait or WithQuorumWait(0)"
+const limitAdvice = "a job that waits holds its slot in gocron, so with a limit of concurrent jobs use LimitModeWait or gocronlock.NewScheduler"
 
 // NewLocker returns a Locker that locks each job under the job's name, so name every job with [gocron.WithName].
+// Prefer [NewScheduler], which refuses a wrong job when it is added. A Locker can refuse it only when it is due, and
+// reports that to [Locker.Notify].
 //
 // A lock stays held for spread after the job's start, even if the job ends earlier, and a host that is later than that
 // runs the job again. Choose a spread that covers the hosts' clock differences, pauses and queues, and is shorter than
 // the time between two runs. It is at most the TTL, 10 s by default, so pass [redlock.WithTTL] with a longer one.
 //
-// With [Locker.UseTicks] or [redlock.WithOncePer] a host may be arbitrarily late, so pass 0. But hosts that use only a
+// With [Locker.UseTicks] or [redlock.WithOncePer] a host may be arbitrarily late, so pass 0. Without either, a spread of
+// 0 is refused, since every host would run the job. No spread covers a job with an interval. Hosts that use only a
 // spread neither read nor write run records: until none of them remains, keep the spread, and pass
 // [redlock.WithQuorumWait] with 0, since a late run would repeat theirs.
 //
@@ -78,13 +91,18 @@ const limitAdvice = "a job that waits holds its slot in gocron, so with a limit 
 // with [Locker.Monitor]; without that, a run counts as done if it returned before its context was cancelled. With
 // Monitor, a success counts even after the cancellation, so a task that gives up must return an error.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
+	return newLocker(l, spread, append(jobs.ScheduledWithAdvice(opts, limitAdvice), redlock.WithMinHold(spread)))
+}
+
+func newLocker(l *redlock.Locker, spread time.Duration, opts []redlock.LockOption) *Locker {
 	return &Locker{
-		locker: l, spread: spread, opts: append(jobs.ScheduledWithAdvice(opts, limitAdvice), redlock.WithMinHold(spread)),
+		locker: l, spread: spread, opts: opts, notify: logTrouble,
 		held: make(map[string]*redlock.Lease), ended: make(map[string]error),
-		notify: func(job string, err error) {
-			slog.Warn("redlock: trouble with a scheduled job", "job", job, "error", err)
-		},
 	}
+}
+
+func logTrouble(job string, err error) {
+	slog.Warn("redlock: trouble with a scheduled job", "job", job, "error", err)
 }
 
 // Notify sets a function for problems that gocron does not report:
@@ -92,7 +110,9 @@ func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOpti
 //   - a job did not run on this host, although no other host has it;
 //   - a job was skipped after a failed run ([redlock.ErrRunFailed]), or because the holder is long overdue
 //     (*[redlock.OverdueError]);
-//   - no host ran some ticks of a job, its previous run was lost, or the hosts have no ticks in common;
+//   - a job was skipped because its last run on this host began too late for its period ([redlock.ErrDone]);
+//   - no host ran some ticks of a job, or its previous run was lost;
+//   - a job was refused ([redlock.ErrConfig]): it would run on every host, shares its name, or has another time zone;
 //   - a lock was lost during its job ([redlock.ErrLost]), so the job may have run twice;
 //   - a job called [Locker.Context] without holding its lock.
 //
@@ -101,15 +121,16 @@ func (l *Locker) Notify(f func(job string, err error)) { l.notify = f }
 
 // Lock implements [gocron.Locker]. It does not wait for a holder.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	lease, err := l.acquire(ctx, job)
+	lease, opts, err := l.acquire(ctx, job)
 	if err != nil {
 		// Another host's run is no trouble, nor is a wait that the scheduler has ended.
-		if !jobs.Elsewhere(err) && ctx.Err() == nil {
+		if !l.own.Elsewhere(job, err) && ctx.Err() == nil {
 			l.notify(job, err)
 		}
 		return nil, err
 	}
 
+	l.own.Add(job, lease)
 	if err := jobs.Missed(job, lease); err != nil {
 		l.notify(job, err)
 	}
@@ -117,34 +138,59 @@ func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held[job] = lease
-	return &lock{l, job, lease, ctx.Err}, nil
+	return &lock{l, job, lease, opts, ctx.Err}, nil
 }
 
-// acquire acquires a job's lock, for the job's tick if that is known.
-func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, error) {
+// acquire acquires a job's lock, for the job's tick or interval if that is known. It also returns the options of the call.
+func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, []redlock.LockOption, error) {
 	table := l.ticks.Load()
 	if table == nil {
-		return l.locker.TryAcquire(ctx, job, l.opts...)
+		lease, err := l.acquireUnplanned(ctx, job)
+		return lease, l.opts, err
 	}
 
-	found := table.find(ctx, job)
-	if found.err != nil {
-		return nil, found.err
-	}
-	if found.ticks != nil {
-		return l.locker.TryAcquire(ctx, job, jobs.WithTick(l.opts, found.ticks, found.due)...)
-	}
-
-	// The job has no ticks in common with the other hosts. Only a period or a spread can keep them from repeating it.
-	lease, err := l.locker.TryAcquire(ctx, job, l.opts...)
+	found, err := table.find(ctx, job)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if _, hasPeriod := lease.Record(); !hasPeriod && l.spread == 0 {
-		l.notify(job, fmt.Errorf("gocronlock: the hosts have no ticks of %q in common, so each host runs it; "+
-			"make it a CronJob, give it a Locker with redlock.WithOncePer, or use an Elector", job))
+	opts, err := l.optionsFor(job, found)
+	if err != nil {
+		return nil, nil, err
 	}
-	return lease, nil
+
+	lease, err := l.locker.TryAcquire(ctx, job, opts...)
+	return lease, opts, err
+}
+
+// optionsFor returns the options that keep the other hosts from repeating a run.
+func (l *Locker) optionsFor(job string, p plan) ([]redlock.LockOption, error) {
+	if p.ticks == nil {
+		return jobs.WithInterval(l.locker, job, l.opts, p.interval)
+	}
+	return jobs.WithTick(l.opts, p.ticks, p.due), nil
+}
+
+// acquireUnplanned acquires the lock of a job whose scheduler cannot be asked.
+func (l *Locker) acquireUnplanned(ctx context.Context, job string) (*redlock.Lease, error) {
+	if l.spread == 0 && !jobs.HasRecords(l.locker, l.opts) {
+		return nil, jobs.Refuse(job, "would run on every host, since it has no tick, period or spread; create its scheduler with gocronlock.NewScheduler")
+	}
+
+	hasTwin := l.starts.Add(l.locker, job)
+	lease, err := l.locker.TryAcquire(ctx, job, l.opts...)
+	if jobs.Elsewhere(err) && hasTwin() {
+		return nil, jobs.SharedName(job)
+	}
+	return lease, err
+}
+
+// saveResult keeps the result of a job's task for Unlock, which gocron calls next.
+func (l *Locker) saveResult(job string, result error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held[job] != nil { // a job without a lock has no Unlock, so its result would count for a later run
+		l.ended[job] = result
+	}
 }
 
 // Context returns a context that is cancelled with ctx or when the job's lock is lost; gocron's own is not. Call it in
@@ -205,7 +251,8 @@ type lock struct {
 	locker *Locker
 	job    string
 	lease  *redlock.Lease
-	stop   func() error // returns an error once the scheduler has ended the job's context
+	opts   []redlock.LockOption // of the acquire
+	stop   func() error         // returns an error once the scheduler has ended the job's context
 }
 
 // Unlock implements [gocron.Lock].
@@ -227,7 +274,7 @@ func (k *lock) Unlock(ctx context.Context) error {
 	if errors.Is(err, redlock.ErrLost) {
 		k.locker.notify(k.job, err)
 		if returned && result == nil {
-			outcome.RecordSuccess(ctx, k.locker.locker, k.job, run, k.locker.opts)
+			outcome.RecordSuccess(ctx, k.locker.locker, k.job, run, k.opts)
 		}
 	}
 	return err

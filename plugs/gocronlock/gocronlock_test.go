@@ -79,8 +79,8 @@ func TestCronJobRunsOncePerTick(t *testing.T) {
 		spread time.Duration
 		want   int
 	}{
-		"the spread covers the clocks":        {5 * time.Second, 1},
-		"without it each finds the name free": {0, 3},
+		"the spread covers the clocks":                {5 * time.Second, 1},
+		"with a shorter one each finds the name free": {time.Second, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

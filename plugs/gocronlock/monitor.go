@@ -9,7 +9,8 @@ import (
 
 // Monitor returns a monitor for [gocron.WithMonitorStatus] that writes each run's outcome to its run record. Other
 // hosts and operators then see failures, and [redlock.WithRerun] repeats a failed job. Without it, a failed run is
-// recorded as "ended". A scheduler has only one such monitor, so pass your own as next, or nil.
+// recorded as "ended". A scheduler has only one such monitor, so pass your own as next, or nil. A [Scheduler]
+// needs none.
 //
 // A run whose end gocron does not report counts as failed: the job panicked, or a listener skipped it. A task without
 // an error result always counts as successful, even if it gave up.
@@ -23,16 +24,10 @@ type monitor struct {
 	next   gocron.MonitorStatus // may be nil
 }
 
-// RecordJobTimingWithStatus saves the outcome for Unlock, which gocron calls next.
 func (m monitor) RecordJobTimingWithStatus(start, end time.Time, id uuid.UUID, name string, tags []string, status gocron.JobStatus, err error) {
+	m.locker.saveResult(name, err)
 	if m.next != nil {
-		defer m.next.RecordJobTimingWithStatus(start, end, id, name, tags, status, err) // after the mutex is unlocked
-	}
-
-	m.locker.mu.Lock()
-	defer m.locker.mu.Unlock()
-	if m.locker.held[name] != nil { // a job without a lock has no Unlock, so its result would count for a later run
-		m.locker.ended[name] = err
+		m.next.RecordJobTimingWithStatus(start, end, id, name, tags, status, err)
 	}
 }
 

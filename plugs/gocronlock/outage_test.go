@@ -75,7 +75,7 @@ func TestQuorumWait_ItsErrorAdvisesOnTheLimitOfConcurrentJobs(t *testing.T) {
 				_, trouble := f.after(90 * time.Second)
 				require.Len(t, trouble, 1)
 				require.ErrorIs(t, trouble[0], redlock.ErrNoQuorum)
-				require.Equal(t, c.waits, strings.Contains(trouble[0].Error(), "LimitModeWait or WithQuorumWait(0)"), trouble[0])
+				require.Equal(t, c.waits, strings.Contains(trouble[0].Error(), "LimitModeWait or gocronlock.NewScheduler"), trouble[0])
 			})
 		})
 	}

@@ -73,7 +73,9 @@ func beReplica(servers []string) error {
 	defer locker.Close()
 
 	clock := clockwork.NewFakeClockAt(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
-	s, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithDistributedLocker(reporting{gocronlock.NewLocker(locker, 0)}))
+	locks := gocronlock.NewLocker(locker, time.Nanosecond) // the job outlasts any spread
+	locks.Notify(func(string, error) {})                   // these minutes are so short that the ticks look like jobs of one name
+	s, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithDistributedLocker(reporting{locks}))
 	if err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func TestAJobThatItsSchedulerStoppedIsNotDone(t *testing.T) {
 func TestTheContextOfALostLockHasEndedAlready(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, nodes := redlocktest.NewLocker(t, 1)
-		locks := gocronlock.NewLocker(l, 0)
+		locks := gocronlock.NewLocker(l, time.Second)
 		_, err := locks.Lock(t.Context(), "report")
 		require.NoError(t, err)
 

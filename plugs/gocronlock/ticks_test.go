@@ -44,7 +44,7 @@ func at(text string) time.Time {
 	return when
 }
 
-// host says how a scheduler differs from the documented one.
+// host says how a scheduler with a Locker and UseTicks is set up.
 type host struct {
 	late        time.Duration // its clock is behind by this
 	spread      time.Duration
@@ -56,13 +56,21 @@ type host struct {
 	job         []gocron.JobOption
 }
 
+func (f *fleet) run() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.runs = append(f.runs, time.Now().UTC().Format("01-02 15:04:05"))
+}
+
+func (f *fleet) tell(_ string, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trouble = append(f.trouble, err)
+}
+
 func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
 	locks := gocronlock.NewLocker(f.nodes.NewLocker(f.t), h.spread, h.lock...)
-	locks.Notify(func(_ string, err error) {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.trouble = append(f.trouble, err)
-	})
+	locks.Notify(f.tell)
 
 	options := []gocron.SchedulerOption{gocron.WithDistributedLocker(locks), gocron.WithLocation(time.UTC), gocron.WithClock(hostClock{clockwork.NewRealClock(), -h.late})}
 	if !h.unmonitored {
@@ -74,9 +82,7 @@ func (f *fleet) start(job gocron.JobDefinition, h host) gocron.Scheduler {
 	require.Empty(f.t, s.Jobs())
 
 	_, err = s.NewJob(job, gocron.NewTask(func() error {
-		f.mu.Lock()
-		f.runs = append(f.runs, time.Now().UTC().Format("01-02 15:04:05"))
-		f.mu.Unlock()
+		f.run()
 		if h.task == nil {
 			return nil
 		}
@@ -131,12 +137,6 @@ func TestEachTickRunsOnce(t *testing.T) {
 			[]string{"01-02 00:01:00", "01-02 00:02:00"}},
 		"seconds": {gocron.CronJob("*/4 * * * * *", true), host{late: 2500 * time.Millisecond}, "01-02 00:00:03", 8 * time.Second,
 			[]string{"01-02 00:00:04", "01-02 00:00:08"}},
-		"a repeated hour": {gocron.CronJob("0,30 2 * * *", false), host{late: 20 * time.Minute, scheduler: inBerlin}, "10-28 12:00:00", day,
-			[]string{"10-29 00:00:00", "10-29 00:30:00"}},
-		"a repeated hour by CRON_TZ": {gocron.CronJob("CRON_TZ=Europe/Berlin 0,30 2 * * *", false), host{late: 20 * time.Minute}, "10-28 12:00:00", day,
-			[]string{"10-29 00:00:00", "10-29 00:30:00"}},
-		"every hour, through a repeated one": {gocron.CronJob("0,30 * * * *", false), host{late: 5 * time.Minute, scheduler: inBerlin}, "10-29 00:10:00", 90 * time.Minute,
-			[]string{"10-29 00:30:00", "10-29 01:00:00", "10-29 01:30:00"}},
 		"a skipped hour": {gocron.CronJob("30 2 * * *", false), host{late: time.Hour, scheduler: inBerlin,
 			job: []gocron.JobOption{gocron.WithDaylightSavingsTimePolicy(gocron.DaylightSavingsTimeRunAfterTransition)}}, "03-24 12:00:00", 3 * day,
 			[]string{"03-25 01:30:00", "03-26 01:30:00", "03-27 00:30:00"}},
@@ -165,7 +165,10 @@ func TestEachTickRunsOnce(t *testing.T) {
 	}
 }
 
-var everyTenMinutes = gocron.CronJob("*/10 * * * *", false)
+var (
+	everyTenMinutes = gocron.CronJob("*/10 * * * *", false)
+	everyOtherDay   = gocron.DailyJob(2, gocron.NewAtTimes(gocron.NewAtTime(1, 0, 0)))
+)
 
 func TestARunByHandBelongsToTheLatestTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -266,27 +269,76 @@ func TestAHungJobAndItsMissedTicksAreTrouble(t *testing.T) {
 	})
 }
 
-func TestAJobWithoutCommonTicksIsTrouble(t *testing.T) {
-	for name, job := range map[string]gocron.JobDefinition{
-		"DurationJob":     gocron.DurationJob(time.Hour),
-		"@every":          gocron.CronJob("@every 1h", false),
-		"every other day": gocron.DailyJob(2, gocron.NewAtTimes(gocron.NewAtTime(1, 0, 0))),
+func TestUseTicks_RefusesAJobThatWouldRunOnEveryHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, "01-02 00:10:00")
+		f.start(everyOtherDay, host{spread: time.Second})
+
+		runs, trouble := f.after(time.Hour)
+		require.Empty(t, runs)
+		require.Len(t, trouble, 1)
+		require.ErrorIs(t, trouble[0], redlock.ErrConfig)
+	})
+}
+
+func TestUseTicks_RefusesJobsThatCompeteForOneLock(t *testing.T) {
+	for name, c := range map[string]struct {
+		second  gocron.JobDefinition
+		runs    int
+		refused int
+	}{
+		"the same schedule": {gocron.CronJob("10,40 * * * *", false), 0, 4},
+		"a common tick":     {gocron.DailyJob(1, gocron.NewAtTimes(gocron.NewAtTime(0, 40, 0))), 1, 2},
+		"an interval":       {gocron.DurationJob(24 * time.Hour), 0, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFleet(t, "01-02 00:10:00")
-				f.start(job, host{})
-				time.Sleep(time.Second)
-				f.start(job, host{late: time.Minute, lock: []redlock.LockOption{redlock.WithOncePer(time.Hour)}})
-				f.start(job, host{late: 2 * time.Minute, spread: time.Second, job: []gocron.JobOption{gocron.WithStartAt(gocron.WithStartDateTime(at("01-02 01:30:00")))}})
+				f := newFleet(t, "01-02 00:05:00")
+				s := f.start(gocron.CronJob("10,40 * * * *", false), host{scheduler: []gocron.SchedulerOption{gocron.WithLimitConcurrentJobs(1, gocron.LimitModeWait)}})
+				_, err := s.NewJob(c.second, gocron.NewTask(func() { t.Error("the second job ran") }), gocron.WithName("job"))
+				require.NoError(t, err)
 
-				runs, trouble := f.after(90 * time.Minute)
-				require.Len(t, runs, 3)
-				require.Len(t, trouble, 1, "of the host with neither a period nor a spread")
-				require.ErrorContains(t, trouble[0], "no ticks")
+				runs, trouble := f.after(time.Hour)
+				require.Len(t, runs, c.runs)
+				require.Len(t, trouble, c.refused)
+				require.ErrorContains(t, trouble[0], "shares its name")
 			})
 		})
 	}
+}
+
+func TestLocker_WithoutUseTicks(t *testing.T) {
+	t.Run("refuses a job with no period or spread", func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		locks := gocronlock.NewLocker(l, 0)
+		var told error
+		locks.Notify(func(_ string, err error) { told = err })
+
+		_, err := locks.Lock(t.Context(), "job")
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.Equal(t, err, told)
+	})
+
+	t.Run("reports jobs of one name", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := redlocktest.NewLocker(t, 1)
+			locks := gocronlock.NewLocker(l, 5*time.Second)
+			var told []error
+			locks.Notify(func(_ string, err error) { told = append(told, err) })
+			first, err := locks.Lock(t.Context(), "job")
+			require.NoError(t, err)
+			require.NoError(t, first.Unlock(t.Context()))
+
+			_, err = locks.Lock(t.Context(), "job")
+			require.ErrorContains(t, err, "shares its name")
+			require.Equal(t, []error{err}, told)
+
+			time.Sleep(time.Second)
+			_, err = locks.Lock(t.Context(), "job")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.Len(t, told, 1)
+		})
+	})
 }
 
 // silent is a scheduler that is stopping: it answers when its jobs have ended.

@@ -71,8 +71,8 @@ var table = []row{
 	{"redlocktest.Node.SkewClock", least, most, false, skew},
 
 	{"httplock.NewMemory httplock.NewMemoryWithLimits", least, most, false, memory},
-	{"cronlock.Job", 0, ttl, false, cronSpread},
-	{"gocronlock.NewLocker", 0, ttl, false, func(w world, d time.Duration) error {
+	{"cronlock.Job", 1, ttl, false, cronSpread},
+	{"gocronlock.NewLocker", 1, ttl, false, func(w world, d time.Duration) error {
 		return errorOf(gocronlock.NewLocker(w.l, d).Lock(w.Context(), "x"))
 	}},
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -67,6 +68,27 @@ func Elsewhere(err error) bool {
 		return false
 	}
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrDone)
+}
+
+// OwnRuns remembers when this host last ran each job that has a period. It is safe for concurrent use.
+type OwnRuns struct{ began sync.Map }
+
+// Add notes the run of a lease.
+func (o *OwnRuns) Add(name string, lease *redlock.Lease) {
+	if run, _ := lease.Record(); run.Period > 0 {
+		o.began.Store(name, run.Start.UnixMilli())
+	}
+}
+
+// Elsewhere is the function [Elsewhere], but false if this host's own last run has cancelled one that was due. That
+// happens after a run that its scheduler has started much too late, as from a queue.
+func (o *OwnRuns) Elsewhere(name string, err error) bool {
+	if done, ok := errtype.As[*redlock.DoneError](err); ok && done.OffSchedule {
+		if began, _ := o.began.Load(name); began == done.Since.UnixMilli() {
+			return false
+		}
+	}
+	return Elsewhere(err)
 }
 
 // Missed returns an error if ticks had no run just before the run of the lease, or the run before it was lost.
