@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -289,5 +290,8 @@ func (r *request) withOwnNames(verdict error) error {
 
 	own := *shared
 	own.Name = strings.Join(r.names, ", ")
+	if !slices.Contains(r.names, own.heldName) {
+		own.heldName = ""
+	}
 	return &own
 }

@@ -144,7 +144,7 @@ func (c *runCmd) Run(a *app) error {
 
 // newLocker returns a Locker for the command's lease. It knows that a renewal is of no use once the grace period has begun.
 func (c *runCmd) newLocker(a *app, nodes []redlock.Node, more ...redlock.Option) (*redlock.Locker, error) {
-	l, err := redlock.New(nodes, append(a.options(), more...)...)
+	l, err := a.open(nodes, more...)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ func TestUnsealedPrefix_EachCommandFirstNamesTheOthers(t *testing.T) {
 
 	for i, line := range []string{
 		"ls", "top --count 1", "top --count 1 --json", "inspect x", "history x", "check", "check --seal", "break x --token t --yes", "reset x --yes --wait 0s", "init --force",
+		"run -n x -- true", "run --best-effort x -- echo ran", "elect --best-effort x -- echo ran",
 	} {
 		// Some commands seal their prefix, so each has its own.
 		prefix := "new" + string(rune('a'+i)) + ":"

@@ -69,6 +69,7 @@ func TestClusterDatabase_ThatIsMissingIsRefused(t *testing.T) {
 	for _, scheme := range []string{"redis+cluster://", "redis://"} {
 		_, err := lockerOn(t, parsed(t, scheme+seed+"/2")).TryAcquire(t.Context(), "order")
 		require.ErrorIs(t, err, redlock.ErrConfig)
+		require.ErrorContains(t, err, "the database that the lock's other clients use")
 	}
 }
 
@@ -100,4 +101,14 @@ func TestClusterDatabase_IsSharedByAnAddressAndAProgram_OnEachVersion(t *testing
 	lease, err = command.Acquire(t.Context(), "order")
 	require.NoError(t, err)
 	require.NoError(t, lease.Release(t.Context()))
+
+	t.Run("check names another database that is in use", func(t *testing.T) {
+		require.NotContains(t, found(program.Check(t.Context())[0], redlock.Warning), "has a seal, too")
+
+		require.NoError(t, lockerOn(t, parsed(t, "redis+cluster://"+seed)).InitForce(t.Context()))
+
+		for _, r := range program.Check(t.Context()) {
+			require.Contains(t, found(r, redlock.Warning), "clients of that database and clients of database 2")
+		}
+	})
 }

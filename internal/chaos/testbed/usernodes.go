@@ -148,8 +148,9 @@ func listed(ctx context.Context, c *redis.Client, what, group string) (addrs []s
 
 // connectCluster adds a member for each shard of a Cluster.
 func (tb *Testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
+	db := a.ClusterDB()
 	options := func(addr string) *redis.Options {
-		return &redis.Options{Addr: addr, Username: a.Cluster.Username, Password: a.Cluster.Password, TLSConfig: a.Cluster.TLSConfig}
+		return &redis.Options{Addr: addr, Username: a.Cluster.Username, Password: a.Cluster.Password, TLSConfig: a.Cluster.TLSConfig, DB: db}
 	}
 	lookUp := func(ctx context.Context, addrs []string) (all []clusterServer, err error) {
 		err = askAny(addrs, options, func(c *redis.Client) error {

@@ -200,7 +200,7 @@ func databaseNumber(s string) (int, error) {
 	// 31 bits fit an int on every platform.
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
-		return 0, errors.New("has a database that is not a non-negative number; write it as /0, or leave it out")
+		return 0, errors.New("has a database that is not a non-negative number; write its number, as in /2")
 	}
 	return int(n), nil
 }

@@ -17,7 +17,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
 			return nil, errors.New("has an unknown parameter; TLS takes ca_file, cert_file, key_file, server_name and skip_verify, " +
-				"any address takes password_file and auth_empty_password, a Cluster also takes votes, and a Sentinel group db and the sentinel_ parameters; " +
+				"any address takes password_file and auth_empty_password, a Cluster also takes votes and db, and a Sentinel group db and the sentinel_ parameters; " +
 				"a server's database is written as /1")
 		}
 	}

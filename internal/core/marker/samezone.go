@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
@@ -119,4 +120,4 @@ func (r *Run) bindsZone() bool {
 }
 
 // offset returns how far the zone of r was ahead of UTC at its tick. r.Offset must be set.
-func (r *Run) offset() time.Duration { return time.Duration(*r.Offset) * time.Second }
+func (r *Run) offset() time.Duration { return clock.Of(int64(*r.Offset), time.Second) }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -86,9 +87,9 @@ func checkDeployments(ctx context.Context, s *nodeset.Set, reports []Report) {
 func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	for _, i := range nodes {
 		r := &reports[i]
-		dbs, err := sealedElsewhere(ctx, s, i)
+		own, dbs, err := sealedElsewhere(ctx, s, i)
 		for _, db := range dbs {
-			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, s.Voters[i].Config().DB),
+			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, own),
 				"give every client the same database number; to keep applications apart, use different prefixes ("+prefixSetting()+")")
 		}
 
@@ -102,15 +103,18 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 	}
 }
 
-// sealedElsewhere returns the other databases of node i that have our seal key. A Cluster has only one database.
-func sealedElsewhere(ctx context.Context, s *nodeset.Set, i int) (dbs []int, err error) {
-	if s.Voters[i].Config().Kind == trust.Bucket {
-		return nil, nil
+// sealedElsewhere returns the database of node i, and its other databases that have our seal key. The first comes from
+// the server's dialer, since a Cluster's NewClient may choose it.
+func sealedElsewhere(ctx context.Context, s *nodeset.Set, i int) (own int, others []int, err error) {
+	server, err := serverOf(s.Voters[i])
+	if server == nil {
+		return 0, nil, err
 	}
 
-	server, err := serverOf(s.Voters[i])
-	if server != nil {
-		return server.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout)
+	key := s.Deployment.SealKey
+	if vote, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok {
+		key = vote.KeyOnMaster(key)
 	}
-	return nil, err
+	others, err = server.SealedElsewhere(ctx, key, s.Timeout)
+	return server.DB(), others, err
 }

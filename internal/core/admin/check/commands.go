@@ -20,6 +20,7 @@ type lack struct {
 
 // lackOf returns what follows from the lack of a command.
 func lackOf(command string, inCacheMode bool) lack {
+	const noQueue = "waiters have to poll and are served in no order, and fair locks, read locks, multi-locks and tools may fail"
 	noLocks := lack{Problem, true, "locks fail"}
 
 	switch command {
@@ -37,9 +38,9 @@ func lackOf(command string, inCacheMode bool) lack {
 		if inCacheMode { // the ledger is a sorted set
 			return noLocks
 		}
-		fallthrough
+		return lack{Warning, false, noQueue + "; a full server may evict run records"}
 	case "TYPE", "ZCARD", "ZRANGE":
-		return lack{Warning, false, "waiters have to poll and are served in no order, and fair locks, read locks, multi-locks and tools may fail"}
+		return lack{Warning, false, noQueue}
 	}
 	return noLocks
 }

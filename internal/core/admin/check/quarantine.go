@@ -90,7 +90,7 @@ func cutAdvice(s *nodeset.Set, i int, length time.Duration) string {
 	where := fmt.Sprintf("in database %d of its master", spec.DB)
 	tag := ""
 	if spec.Votes > 0 {
-		where = "for each bucket, on its master and with its hash tag in place of {TAG} (docs/quarantine.md has a loop)"
+		where = "for each bucket, in the lock's database of its master and with its hash tag in place of {TAG} (docs/quarantine.md has a loop)"
 		tag = "{TAG}"
 	}
 
