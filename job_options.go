@@ -19,7 +19,7 @@ import (
 // period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
 // keeps two runs from overlapping, under its usual assumptions.
 //
-// Give the interval between the job's starts, such as 24 hours for a daily job. A start that is early by at most a tenth
+// Give the interval between the job's starts, such as 24 hours for a daily job. A start that is early by less than a tenth
 // of the period and a minute waits for the period's end, and then runs. So does one that is early because the last run
 // had to wait, by at most half the period. The call's context, and its wait for a holder or [WithQuorumWait], must allow
 // that; [Locker.TryAcquire] never waits for it.

@@ -47,7 +47,7 @@ func newHost(t *testing.T) *host {
 		testmain.WriteProgram(t, filepath.Join(h.dir, program), text)
 	}
 	h.env = append(os.Environ(), "PATH="+h.dir+":"+os.Getenv("PATH"), "REDLOCK_NODES="+server.Addr(), "REDLOCK_NODE_TIMEOUT=1s", "GORACE=atexit_sleep_ms=0", "REDLOCK_TEST_MAIN=1")
-	out, err := h.run(t, "redlock init")
+	out, err := h.run(t, "redlock init --force")
 	require.NoError(t, err, out)
 	return h
 }

@@ -86,7 +86,7 @@ func startPlannedGroup(t *testing.T, roundTrip time.Duration) *plannedGroup {
 func (g *plannedGroup) seal(nodes string) {
 	g.host.env = append(g.host.env, "REDLOCK_NODES="+nodes)
 	require.EventuallyWithT(g.t, func(c *assert.CollectT) { // the master takes writes once a replica is in sync
-		out, err := g.host.run(g.t, "redlock init && redlock check")
+		out, err := g.host.run(g.t, "redlock init --force && redlock check")
 		require.NoError(c, err, out)
 	}, redisproc.Patience, 100*time.Millisecond)
 }

@@ -57,7 +57,7 @@ func TestSealAfterAFailover(t *testing.T) {
 	text = strings.Replace(text, "exec /usr/bin/", "trap 'echo >>"+ended+"' EXIT; "+h.dir+"/", 1)
 	testmain.WriteProgram(t, script, text)
 	require.Eventually(t, func() bool {
-		_, err := h.run(t, "redlock init --nodes "+nodes) // the master takes writes once its replica is in sync
+		_, err := h.run(t, "redlock init --force --nodes "+nodes) // the master takes writes once its replica is in sync
 		return err == nil
 	}, redisproc.Patience, 100*time.Millisecond)
 

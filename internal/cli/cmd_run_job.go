@@ -148,7 +148,7 @@ func (c *runCmd) explainDone(done *redlock.DoneError) string {
 		switch {
 		case c.schedule != nil:
 			advice = "leave --once-per out, once all hosts have --schedule"
-		case done.RetryAfter <= marker.Earliness(time.Duration(c.OncePer)):
+		case done.RetryAfter < marker.Earliness(time.Duration(c.OncePer)):
 			advice = "with --wait 1m, a start that is this early waits for the end of the period"
 		}
 		b.WriteString("; that run probably belongs to an earlier tick, so this one is dropped: " + advice)

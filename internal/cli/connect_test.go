@@ -34,6 +34,6 @@ func TestCheck_NamesFlagsAndVariablesInConnectionAdvice(t *testing.T) {
 	require.NotContains(t, call(t, nil, "check", "redis://S3CRET@h").err, "S3CRET")
 
 	// The advised form of the password works.
-	got := call(t, []string{"REDLOCK_NODES=redis://:S3CRET@" + server.Addr(), "REDLOCK_NODE_TIMEOUT=5s"}, "init")
+	got := call(t, []string{"REDLOCK_NODES=redis://:S3CRET@" + server.Addr(), "REDLOCK_NODE_TIMEOUT=5s"}, "init", "--force")
 	require.Zero(t, got.code, got.err)
 }

@@ -17,7 +17,7 @@ import (
 func newLocker() *redlock.Locker {
 	l, err := redlock.New(redlocktest.NewNodes(3).Nodes()) // in a service: redlock.ParseNodes
 	if err == nil {
-		err = l.Init(context.Background())
+		err = l.InitForce(context.Background()) // only for nodes that a test has made
 	}
 	if err != nil {
 		panic(err)

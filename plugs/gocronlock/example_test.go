@@ -18,7 +18,7 @@ func nodes() []redlock.Node {
 	all := redlocktest.NewNodes(3)
 	l, err := redlock.New(all.Nodes())
 	if err == nil {
-		err = l.Init(context.Background())
+		err = l.InitForce(context.Background()) // only for nodes that a test has made
 	}
 	if err != nil {
 		panic(err)

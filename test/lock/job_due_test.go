@@ -59,14 +59,14 @@ func TestWithOncePer_WaitsOnlyForAShortRest(t *testing.T) {
 		opts         []redlock.LockOption
 		waits        bool
 	}{
-		"a minute of a day":   {day, time.Minute, nil, true},
-		"more than a minute":  {day, time.Minute + time.Second, nil, false},
-		"a tenth of a minute": {time.Minute, 6 * time.Second, nil, true},
-		"more than a tenth":   {time.Minute, 7 * time.Second, nil, false},
-		"a shorter wait":      {day, time.Minute, []redlock.LockOption{redlock.WithWait(time.Second)}, false},
-		"a quorum wait":       {day, time.Minute, []redlock.LockOption{redlock.WithWait(0), redlock.WithQuorumWait(90 * time.Second)}, true},
-		"a holder wait":       {day, time.Minute, []redlock.LockOption{redlock.WithHolderWait(time.Hour), redlock.WithQuorumWait(time.Second)}, true},
-		"a rerun":             {day, time.Minute, []redlock.LockOption{redlock.WithRerun()}, true},
+		"nearly a minute": {day, 59 * time.Second, nil, true},
+		"a minute":        {day, time.Minute, nil, false},
+		"nearly a tenth":  {time.Minute, 5 * time.Second, nil, true},
+		"a tenth":         {time.Minute, 6 * time.Second, nil, false},
+		"a shorter wait":  {day, 59 * time.Second, []redlock.LockOption{redlock.WithWait(time.Second)}, false},
+		"a quorum wait":   {day, 59 * time.Second, []redlock.LockOption{redlock.WithWait(0), redlock.WithQuorumWait(90 * time.Second)}, true},
+		"a holder wait":   {day, 59 * time.Second, []redlock.LockOption{redlock.WithHolderWait(time.Hour), redlock.WithQuorumWait(time.Second)}, true},
+		"a rerun":         {day, 59 * time.Second, []redlock.LockOption{redlock.WithRerun()}, true},
 	} {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			once := redlock.WithOncePer(c.period)
@@ -90,7 +90,7 @@ func TestWithOncePer_RefusesAnEarlyStartThatCannotWait(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.locker(redlock.WithOncePer(time.Hour), redlock.WithQuorumWait(time.Hour))
 		require.NoError(t, runJob(t, l, nil))
-		time.Sleep(time.Hour - time.Minute)
+		time.Sleep(time.Hour - 30*time.Second)
 
 		requireError(t, errOf(l.TryAcquire(t.Context(), "job")), redlock.ErrDone, "let the start wait")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -463,7 +463,7 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "if no node of the list was ever used, call Locker.Init once; otherwise begin its quarantine with Locker.Seal")
+		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "call Locker.Init, which waits until the node votes, or begin its quarantine with Locker.Seal")
 		require.NoError(t, was.InitForce(t.Context()))
 
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))

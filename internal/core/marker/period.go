@@ -5,7 +5,7 @@ import "time"
 // This file lets a period be as long as the interval of the job's scheduler. Starts are never equally punctual, so the
 // next one often comes just before the period ends. Such a caller is early: it may wait for the rest, and then run.
 
-// Earliness returns how much of a period may be left when the scheduler's next start comes after a punctual run.
+// Earliness bounds how much of a period may be left when the scheduler's next start comes after a punctual run.
 func Earliness(period time.Duration) time.Duration { return min(period/10, Tolerance) }
 
 // periodOf returns for how long r refuses the caller, whose own period applies if it is shorter.
@@ -21,7 +21,7 @@ func (j *Job) periodOf(r *Run) time.Duration {
 // never counts, or a job that cannot keep up would collect waiters.
 func (j *Job) isNextStart(r *Run, age time.Duration) bool {
 	period := j.periodOf(r)
-	return age >= max(period/2, period-Earliness(period)-millis(r.Late))
+	return age > max(period/2, period-Earliness(period)-millis(r.Late))
 }
 
 // NoteWait records that the caller waits for the end of the period that has refused it.

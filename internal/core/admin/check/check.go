@@ -230,9 +230,9 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 
 	case seal.Missing:
 		do := sealAdvice(s, i, reply)
-		// Init skips the quarantine, so it must not be suggested for a node that may have lost locks.
+		// The test mode has no quarantine, so it must not be suggested for a node that may have lost locks.
 		if mayBeNew {
-			do = "if no node of the list was ever used, " + diag.ForReader("call Locker.Init once", "run redlock init") + "; otherwise " + do + ". In tests only, use " + s.Reader.TestMode()
+			do = diag.ForReader("call Locker.Init", "run redlock init") + ", which waits until the node votes, or " + do + ". In tests only, use " + s.Reader.TestMode()
 		}
 		r.add(Problem, "it has no seal: it is new, or it lost its data", do)
 

@@ -33,7 +33,7 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		switch {
 		case failed[i] == nil:
 		case diag.LacksRight(failed[i]):
-			r.add(Warning, "SCAN is refused, so it is unknown whether the node has keys of an earlier deployment, and which prefixes it is sealed for", diag.RightsAdvice+diag.OrAdd("+scan"))
+			r.add(Warning, "SCAN is refused, so it is unknown which prefixes the node is sealed for", diag.RightsAdvice+diag.OrAdd("+scan"))
 		case limited.Err() != nil && ctx.Err() == nil:
 			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
 				diag.ForReader(moreTimeAdvice, "run redlock check --scan-for 0s once, which reads all keys"))
