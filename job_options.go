@@ -16,8 +16,8 @@ import (
 // tick, and the crash pause. acquire_steps.go applies the options, and job_history.go has the run records.
 
 // WithOncePer runs a job once per period, however many hosts start it. A caller that asks for the lock within
-// period after the last run began gets a *[DoneError] at once, even if that run has finished. The lock still
-// keeps two runs from overlapping, under its usual assumptions.
+// period after the last run began gets a *[DoneError], even if that run has finished. The lock still keeps two runs from
+// overlapping, under its usual assumptions.
 //
 // Give the interval between the job's starts, such as 24 hours for a daily job. A start that is early by less than a tenth
 // of the period and a minute waits for the period's end, and then runs. So does one that is early because the last run
@@ -25,8 +25,9 @@ import (
 // that; [Locker.TryAcquire] never waits for it.
 //
 // For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so a
-// run off schedule can cancel the next one. The nodes measure the period, so the hosts' clocks do not matter. If period
-// is shorter than that of the last run, the shorter one applies at once. [Locker.Reset] ends a period.
+// run off schedule can cancel the next one, and so can a day that daylight saving shortens. [DoneError.OffSchedule] reports
+// that. The nodes measure the period, so the hosts' clocks do not matter. If period is shorter than that of the last run,
+// the shorter one applies at once. [Locker.Reset] ends a period.
 //
 // Once per period is a weaker guarantee than mutual exclusion. A run counts from its start: if its host crashes or its
 // function fails, the job does not run again in that period, unless [WithRerun] is given or [Lease.Unmark] is called.
@@ -76,8 +77,8 @@ type Schedule interface {
 // wait for the lock ends when the next tick is due, so that a missed tick is not run late. If WithTick is also given,
 // it sets the tick, and the schedule is used only to count missed ticks.
 //
-// The nodes record the time zone of the times that Next returns, and a host with another zone gets a *[ConfigError]. To
-// change the zone on purpose, call [Locker.Reset] between two runs.
+// The nodes record the time zone of the times that Next returns, and a host with another zone gets a *[ConfigError], unless
+// the schedule has the same ticks in both. To change the zone on purpose, call [Locker.Reset] between two runs.
 //
 // The ticks must not depend on when a program started. An interval, such as
 // "@every 1h" of robfig/cron, has no fixed ticks. Unless [WithOncePer] is given too, the call then logs a warning, and
@@ -182,7 +183,7 @@ func (e *DoneError) Error() string {
 	switch {
 	case !e.OffSchedule:
 	case e.refusal.IsEarly:
-		b.WriteString("; if a run was due now, it is dropped: let the start wait that long, with " + diag.ForReader("Do or Acquire and a longer WithWait", "a longer --wait"))
+		b.WriteString("; if a run was due now, it is dropped: let the start wait that long, with " + diag.ForReader("a longer WithQuorumWait, and not in TryAcquire", "a longer --wait"))
 	default:
 		b.WriteString("; if a run was due now, it is dropped: give the job its schedule with " + diag.ForReader("WithSchedule", "--schedule"))
 	}

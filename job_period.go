@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // This file lets a job's start wait for the end of the last period, if it has come slightly early. Package marker
@@ -36,9 +37,14 @@ func (r *request) outwaitPeriod(ctx context.Context, err error) error {
 
 // mayWaitUntil reports whether the call's context, and its wait for a holder or for a quorum, last until end.
 func (r *request) mayWaitUntil(ctx context.Context, end time.Time) bool {
-	// The integrations for schedulers try only so as not to wait for a holder.
-	mustNotWait := r.noWait && r.opts.scheduled == nil
-	if mustNotWait || endsSoon(ctx, time.Until(end)) {
+	left := time.Until(end)
+	isScheduled := r.opts.scheduled != nil
+	switch {
+	case endsSoon(ctx, left):
+		return false
+	case isScheduled && left < marker.Tolerance: // the integrations have no wait of their own that would cover this
+		return true
+	case r.noWait && !isScheduled:
 		return false
 	}
 	return r.limits.waitLeft(end) > 0 || r.limits.quorumEnd().After(end)

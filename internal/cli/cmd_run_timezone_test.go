@@ -70,6 +70,16 @@ func TestRun_RefusesAHostInAnotherZone(t *testing.T) {
 	require.Regexp(t, `UTC \(\+00:00\).* differs from Etc/GMT-1 \(\+01:00\).*redlock reset`, r.err)
 }
 
+func TestRun_TakesAScheduleThatIsTheSameInBothZones(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	for _, zone := range []string{"Europe/Berlin", "Asia/Kolkata"} {
+		r := f.job(t, "true", "--schedule", "*/5 * * * *", "--time-zone", zone, "--exit-held", "0")
+		require.Equal(t, said{}, r)
+	}
+	require.Equal(t, exitConfig, f.job(t, "true", "--schedule", "*/5 * * * 1-6", "--time-zone", "UTC").code)
+}
+
 // With --rerun, a run that has not ended refuses nobody, so the dropped start only finds the lock held.
 func TestRun_BlamesAGuessedZoneOnlyIfTheTickHadARun(t *testing.T) {
 	t.Parallel()

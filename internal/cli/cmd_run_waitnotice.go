@@ -116,7 +116,7 @@ func heldBy(s redlock.Status) string {
 // describeWait returns run's notice for the status from explainWait.
 func (c *runCmd) describeWait(ctx context.Context, l *redlock.Locker, s redlock.Status) string {
 	if c.Permits == nil {
-		return c.waitingFor(s) + c.crashPauseOf(ctx, l, s)
+		return c.waitingFor(s) + c.obstacleOf(ctx, l, s)
 	}
 
 	// On a Cluster, the permits may be on other masters than the lock that s is about.
@@ -127,15 +127,19 @@ func (c *runCmd) describeWait(ctx context.Context, l *redlock.Locker, s redlock.
 	return c.waitingFor(withVotes(ctx, l, redlock.Status{}, permits...))
 }
 
-// crashPauseOf returns a clause on the crash pause that keeps this run from a lock that nobody holds, or "".
-func (c *runCmd) crashPauseOf(ctx context.Context, l *redlock.Locker, s redlock.Status) string {
-	if c.CrashPause == 0 || s.Held || !s.Known {
+// obstacleOf returns a clause on the crash pause or the period that keeps this run from a lock that nobody holds, or "".
+func (c *runCmd) obstacleOf(ctx context.Context, l *redlock.Locker, s redlock.Status) string {
+	hasRecords := c.CrashPause != 0 || c.OncePer != 0
+	if !hasRecords || s.Held || !s.Known {
 		return ""
 	}
 
-	job, err := l.Job(ctx, c.Name)
-	if err != nil || job.PauseLeft <= 0 {
-		return ""
+	switch job, err := l.Job(ctx, c.Name); {
+	case err != nil:
+	case c.CrashPause != 0 && job.PauseLeft > 0:
+		return fmt.Sprintf(": its last holder did not release it, so a crash pause runs for another %v", job.PauseLeft.Round(100*time.Millisecond))
+	case c.OncePer != 0 && job.PeriodLeft > 0:
+		return fmt.Sprintf(": the period of its last run ends in %s; if each start waits like this, run %s between two runs", rounded(job.PeriodLeft), resetLine(c.Name))
 	}
-	return fmt.Sprintf(": its last holder did not release it, so a crash pause runs for another %v", job.PauseLeft.Round(100*time.Millisecond))
+	return ""
 }

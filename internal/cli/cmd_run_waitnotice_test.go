@@ -49,7 +49,7 @@ func TestAWaiterIsToldOfACrashPauseOnlyIfThereIsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 1)
 		c, free := &runCmd{Name: "job", CrashPause: duration(time.Minute)}, redlock.Status{Known: true}
-		require.Equal(t, `waiting for "job"`, c.waitingFor(free)+c.crashPauseOf(t.Context(), l, free))
+		require.Equal(t, `waiting for "job"`, c.waitingFor(free)+c.obstacleOf(t.Context(), l, free))
 
 		pause := redlock.WithCrashPause(time.Minute)
 		_, err := l.Acquire(t.Context(), "job", pause, redlock.WithoutRenewal())
@@ -57,6 +57,15 @@ func TestAWaiterIsToldOfACrashPauseOnlyIfThereIsOne(t *testing.T) {
 		time.Sleep(time.Minute)
 		_, err = l.TryAcquire(t.Context(), "job", pause)
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.Contains(t, c.crashPauseOf(t.Context(), l, free), "a crash pause runs for another 1m0s")
+		require.Contains(t, c.obstacleOf(t.Context(), l, free), "a crash pause runs for another 1m0s")
 	})
+}
+
+func TestAWaitForAPeriodNamesItsEnd(t *testing.T) {
+	t.Parallel()
+	f := longFleet(t)
+	require.Zero(t, f.job(t, "true", "--once-per", "1h").code)
+
+	c := &runCmd{Name: "job", OncePer: duration(time.Hour)}
+	require.Regexp(t, "the period of its last run ends in .* redlock reset job --yes", c.describeWait(t.Context(), f.locker(t), redlock.Status{Known: true}))
 }

@@ -98,7 +98,7 @@ func intervalOf(parsed cron.Schedule) time.Duration {
 // ticksOf returns the ticks of a schedule in a Cron with that location.
 func ticksOf(parsed cron.Schedule, location *time.Location) redlock.Schedule {
 	if crontab, ok := parsed.(*cron.SpecSchedule); ok {
-		return jobs.InZones(parsed, location, jobs.Crontab(*crontab).Zone(location))
+		return jobs.InZones(parsed, location, jobs.CrontabZone(crontab.Location, location))
 	}
 
 	// A custom schedule may count in a zone of its own, and then answers in it.

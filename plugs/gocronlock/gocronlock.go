@@ -19,7 +19,7 @@
 //
 // All other jobs count from the start of the program, so the hosts have no ticks in common. [gocron.DurationJob] and
 // "@every" get their interval as a period, and [gocron.DurationRandomJob] its minimum. The rest are refused, unless they
-// have [redlock.WithOncePer].
+// have [redlock.WithOncePer]. RunNow is skipped within such a period.
 //
 // # Faults
 //
@@ -164,10 +164,15 @@ func (l *Locker) acquire(ctx context.Context, job string) (*redlock.Lease, []red
 
 // optionsFor returns the options that keep the other hosts from repeating a run.
 func (l *Locker) optionsFor(job string, p plan) ([]redlock.LockOption, error) {
-	if p.ticks == nil {
-		return jobs.WithInterval(l.locker, job, l.opts, p.interval)
+	if p.ticks != nil {
+		return jobs.WithTick(l.opts, p.ticks, p.due), nil
 	}
-	return jobs.WithTick(l.opts, p.ticks, p.due), nil
+
+	opts, err := jobs.WithInterval(l.locker, job, l.opts, p.interval)
+	if err != nil {
+		return nil, err
+	}
+	return jobs.WithDue(opts, p.due), nil
 }
 
 // acquireUnplanned acquires the lock of a job whose scheduler cannot be asked.

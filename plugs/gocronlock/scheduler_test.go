@@ -154,6 +154,21 @@ func TestScheduler_ReportsARunThatALateOneHasCancelled(t *testing.T) {
 	})
 }
 
+// The first run is queued for 20 s, so the second start comes 40 s after it.
+func TestScheduler_LosesNoRunAfterOneThatWasQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, "01-02 00:00:00")
+		s := f.scheduler(gocron.WithLimitConcurrentJobs(1, gocron.LimitModeWait), gocron.WithGlobalJobOptions(gocronlock.WithLockOptions(redlock.WithQuorumWait(0))))
+		_, err := s.NewJob(gocron.CronJob("50 0 0 * * *", true), gocron.NewTask(time.Sleep, 30*time.Second), gocron.WithName("slow"))
+		require.NoError(t, err)
+		f.add(s, gocron.DurationJob(time.Minute))
+
+		runs, trouble := f.after(3*time.Minute + 30*time.Second)
+		require.Equal(t, []string{"01-02 00:01:20", "01-02 00:02:20", "01-02 00:03:20"}, runs)
+		require.Empty(t, trouble)
+	})
+}
+
 // One host has a Locker with UseTicks, and is a minute late.
 func TestScheduler_SharesItsTicksWithALocker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -60,7 +60,7 @@ func (t *timetable) crontab(crontab string) plan {
 
 	switch s := parsed.(type) {
 	case *cron.SpecSchedule:
-		return plan{ticks: jobs.InZones(notRepeated{s}, t.zone, jobs.Crontab(*s).Zone(t.zone))}
+		return plan{ticks: jobs.InZones(notRepeated{s}, t.zone, jobs.CrontabZone(s.Location, t.zone))}
 	case cron.ConstantDelaySchedule:
 		return plan{interval: s.Delay}
 	}
@@ -124,12 +124,12 @@ func (c calendar) Next(after time.Time) time.Time {
 	return time.Time{}
 }
 
-// times are ticks in ascending order. They are the same in every zone.
+// times are ticks in ascending order. They are the same in every zone, so Next shows none of its own.
 type times []time.Time
 
 func (ts times) Next(after time.Time) time.Time {
 	if i := slices.IndexFunc(ts, after.Before); i >= 0 {
-		return ts[i].UTC()
+		return ts[i].In(after.Location())
 	}
 	return time.Time{}
 }

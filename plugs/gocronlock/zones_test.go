@@ -193,6 +193,22 @@ func always(job gocron.JobDefinition) func(*time.Location) gocron.JobDefinition 
 	return func(*time.Location) gocron.JobDefinition { return job }
 }
 
+func TestZones_AnotherCrontabIsNoOtherZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, "01-02 00:10:00")
+		for _, crontab := range []string{"0 * * * *", "0 0-22 * * *", "0 * * * *"} {
+			s := f.scheduler(gocron.WithLocation(zone(t, "Europe/Berlin")))
+			f.add(s, gocron.CronJob(crontab, false))
+			time.Sleep(time.Hour)
+			require.NoError(t, s.Shutdown())
+		}
+
+		runs, trouble := f.after(time.Minute)
+		require.Len(t, runs, 3)
+		require.Empty(t, trouble)
+	})
+}
+
 func TestZones_ResetLetsAJobChangeItsZone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, "01-02 00:00:00")

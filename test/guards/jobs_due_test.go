@@ -3,6 +3,7 @@ package guards_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,4 +107,25 @@ func scenarioScheduleInTwoZones(t *testing.T) string {
 
 func scenarioTickInTwoZones(t *testing.T) string {
 	return inTwoZones(t, func(zone *time.Location) redlock.LockOption { return redlock.WithTick(time.Now().In(zone)) })
+}
+
+// scenarioZoneAfterTheRead: the job's first run is recorded after a host in another zone has read the records.
+func scenarioZoneAfterTheRead(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		east, west := midnights{time.FixedZone("east", 3600)}, midnights{time.UTC}
+		late := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Acquire }) {
+				time.Sleep(500 * time.Millisecond)
+			}
+			return next(calls, replies)
+		}, redlock.WithNodeTimeout(2*time.Second))
+
+		time.AfterFunc(100*time.Millisecond, func() { _ = runOnce(t, mems, redlock.WithSchedule(east)) })
+		err := late.Do(t.Context(), "job", func(context.Context) error { return nil }, redlock.WithSchedule(west))
+		if err == nil {
+			return "the job ran twice in a day"
+		}
+		require.ErrorIs(t, err, redlock.ErrConfig)
+		return ""
+	})
 }

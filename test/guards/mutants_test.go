@@ -343,6 +343,7 @@ var mutantCases = []mutantCase{
 	{m: "MarkerEvicted", name: "the eviction of a marker ends its period", scenario: scenarioJobOnFullServers},
 	{m: "SweepsLiveRecord", name: "a history that a client of 0.8 has renewed is cleared", scenario: scenarioHistoryWithTTL},
 	{m: "AnyZone", name: "a schedule may count in another zone than the last run's", scenario: scenarioScheduleInTwoZones},
+	{m: "OwnZone", name: "a second round compares the zone with that of its own run", scenario: scenarioZoneAfterTheRead},
 	{m: "AnyTickZone", name: "a time of day runs once in each zone", scenario: scenarioTickInTwoZones},
 	{m: "OutwaitedInLine", name: "a job runs again for a caller whose WithHolderWait has outlasted an outage and the period", scenario: scenarioPeriodInLine},
 	{m: "SweepsAttempts", name: "a holder deletes the key of an attempt", scenario: scenarioAttemptBesideHolder},

@@ -41,7 +41,7 @@ var offPath = []mutant.Mutant{
 	"UnjudgedRecord", "EarlierTick", "OutwaitedPeriod", "TickAhead", "UndoOnce", "UndoNeedsLock", "LateRecord", "BlindUndo",
 	"UnseenRecord", "RecordEvicted", "EvictedUnlisted", "LeftEvicted", "ForgottenJob", "SpreadWaits",
 	"StalePause", "OpenRecordKept", "AnyCrashMarker", "OrderlyLoss",
-	"EvictableRecord", "MarkerEvicted", "SweepsLiveRecord", "GrowingDelay", "AnyZone", "AnyTickZone",
+	"EvictableRecord", "MarkerEvicted", "SweepsLiveRecord", "GrowingDelay", "AnyZone", "OwnZone", "AnyTickZone",
 
 	// Break fails to end a lease.
 	"BreakRestored", "LedgerUnread",

@@ -115,6 +115,18 @@ func TestWithOncePer_LosesNoRunAfterALateOne(t *testing.T) {
 	})
 }
 
+func TestWithOncePer_ReportsAStartThatAVeryLateRunCancels(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.locker(redlock.WithOncePer(time.Minute))
+		busy := acquire(t, w.locker(), "job")
+		time.AfterFunc(40*time.Second, func() { _ = busy.Release(t.Context()) })
+		require.NoError(t, runJob(t, l, nil))
+
+		time.Sleep(20 * time.Second)
+		require.True(t, requireDone(t, runJob(t, l, nil)).OffSchedule)
+	})
+}
+
 // The outage keeps the early start from reading the period, which then ends while it waits.
 func TestWithOncePer_RunsAnEarlyStartAfterAnOutage(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
@@ -214,6 +226,21 @@ func TestWithTick_RunsCommonTicksInAnyZone(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Two ticks an hour apart, as hosts without this check have left, do not make a daily job an hourly one.
+func TestWithTick_RefusesAnotherZoneAfterADoubledRun(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l, east := w.locker(), time.FixedZone("east", 3600)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().UTC())))
+		time.Sleep(time.Hour)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().UTC())))
+
+		time.Sleep(23 * time.Hour)
+		require.NoError(t, runJob(t, l, nil, redlock.WithTick(time.Now().In(east))))
+		time.Sleep(time.Hour)
+		requireError(t, runJob(t, l, nil, redlock.WithTick(time.Now().UTC())), redlock.ErrConfig, "time zone")
+	})
 }
 
 func TestJob_ClearsTheRecordsOfAJobThatNoLongerRuns(t *testing.T) {

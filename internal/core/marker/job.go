@@ -24,6 +24,7 @@ type Want struct {
 	Period   time.Duration // 0 for none
 	Tick     time.Time     // zero for none
 	Schedule Schedule      // used to count missed ticks; may be nil
+	Queued   time.Duration // for how long the run was due before the call, as in a scheduler's queue
 	Rerun    bool          // only a successful run uses up the tick or period
 	Label    string
 }
@@ -443,4 +444,5 @@ func (j *Job) Reset(ctx context.Context, token string) (cleared Cleared, err err
 type Scheduled struct {
 	QuorumWait time.Duration // for how long a job with run records waits for a quorum, unless it has an option of its own
 	Advice     string        // is added to the error of such a wait that has run out; may be empty
+	Due        time.Time     // when the scheduler was to start the job; zero if unknown
 }

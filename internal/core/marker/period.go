@@ -36,7 +36,7 @@ func (j *Job) datePeriod(r *Run) {
 	if r.Period == 0 {
 		return
 	}
-	due := r.At - j.since(j.calledAt).Milliseconds()
+	due := r.At - (j.since(j.calledAt) + j.want.Queued).Milliseconds()
 
 	if last := j.awaited; last != nil {
 		// The new period follows the old one without a gap. Otherwise each run would be later than the last by its

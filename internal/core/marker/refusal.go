@@ -90,11 +90,13 @@ func (j *Job) ageOf(p period) time.Duration {
 }
 
 // isOffSchedule reports whether r, which has the given age, seems to belong to an earlier scheduled time than the caller.
-// It assumes that the hosts start close together. So r is earlier if half its period has passed, or if the caller comes
-// one or two periods after the run before r, and r came clearly sooner. The result only affects what is reported.
+// It assumes that the hosts start close together. So r is earlier if half its period has passed, or a whole one since it
+// was due. It is also if the caller comes one or two periods after the run before r, and r came clearly sooner. The
+// result only affects what is reported.
 func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	period := j.want.Period
-	if age > period/2 {
+	isDueAgain := age+millis(r.Late) > period-Earliness(period)
+	if age > period/2 || isDueAgain {
 		return true
 	}
 

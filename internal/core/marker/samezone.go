@@ -70,12 +70,13 @@ func (j *Job) checkZone() error {
 // checkScheduleZone compares the zone of the caller's schedule with that of the last run that has one.
 func (j *Job) checkScheduleZone() error {
 	for _, r := range slices.Backward(j.runs) {
-		if !r.bindsZone() {
+		if r == j.run || !r.bindsZone() { //mutant:OwnZone !r.bindsZone()
 			continue
 		}
 
 		ours := time.UnixMilli(r.Tick).In(j.zone)
-		if offset(ours) == r.offset() { //mutant:AnyZone true
+		shift := r.offset() - offset(ours)
+		if shift == 0 || repeatsAfter(j.want.Schedule, j.want.Tick, shift) { //mutant:AnyZone true
 			return nil
 		}
 		return diag.Wrong("time zone", zoneName(ours), fmt.Sprintf("differs from %s, in which %q last ran on %s, so the job could run twice; "+
@@ -83,6 +84,19 @@ func (j *Job) checkScheduleZone() error {
 			diag.AsText(r.Zone), j.name, diag.AsText(r.Host), diag.ForReader("", " with --time-zone"), diag.ForReader("call Locker.Reset", "run redlock reset NAME --yes")))
 	}
 	return nil
+}
+
+// repeatsAfter reports whether s has the same ticks on a clock that is ahead by shift, as "*/5 * * * *" has in any zone.
+// A Schedule can only be asked, so this tries each hour of the eight days from tick, at varying minutes.
+func repeatsAfter(s Schedule, tick time.Time, shift time.Duration) bool {
+	const step, mayDiffer = 61 * time.Minute, 4 // a scheduler may leave out a tick when the clocks change
+	differ := 0
+	for at := tick; at.Sub(tick) < 8*day; at = at.Add(step) {
+		if !s.Next(at.Add(shift)).Equal(s.Next(at).Add(shift)) {
+			differ++
+		}
+	}
+	return differ <= mayDiffer
 }
 
 // checkTickZone looks for a run that had the date and time of the caller's tick in another zone. The zone of a bare tick
@@ -106,12 +120,21 @@ func (j *Job) checkTickZone() error {
 	return nil
 }
 
-// ticksEvery reports whether the job's ticks follow each other in steps that fit into shift. The same time of day in
-// another zone is then one of its ordinary ticks.
-func (h *history) ticksEvery(shift time.Duration) bool {
-	return slices.ContainsFunc(h.runs, func(r *Run) bool {
-		return r.Previous != 0 && r.Tick > r.Previous && shift.Milliseconds()%(r.Tick-r.Previous) == 0
-	})
+// ticksEvery reports whether most of the job's ticks follow each other in steps that fit into shift. The same time of day
+// in another zone is then one of its ordinary ticks. One such step is no proof: a job that has run twice has it too.
+func (j *Job) ticksEvery(shift time.Duration) bool {
+	var steps, fitting int
+	for _, r := range j.runs {
+		if r == j.run || r.Previous == 0 || r.Tick <= r.Previous {
+			continue
+		}
+
+		steps++
+		if shift.Milliseconds()%(r.Tick-r.Previous) == 0 {
+			fitting++
+		}
+	}
+	return 2*fitting > steps
 }
 
 // bindsZone reports whether later runs need the time zone of r.

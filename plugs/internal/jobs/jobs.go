@@ -36,6 +36,15 @@ func ScheduledWithAdvice(opts []redlock.LockOption, advice string) []redlock.Loc
 	return append(slices.Clone(opts), noWait.Scheduled(marker.Scheduled{QuorumWait: quorumWait, Advice: advice}))
 }
 
+// WithDue returns opts, which come from [Scheduled], and the option for a run that was due at due. The time that it has
+// spent in the scheduler's queue then costs no later run.
+func WithDue(opts []redlock.LockOption, due time.Time) []redlock.LockOption {
+	option := redlock.WithWait(0).(interface {
+		DueAt(due time.Time) redlock.LockOption
+	})
+	return append(slices.Clone(opts), option.DueAt(due))
+}
+
 // WithTick returns opts and the options that tie a run to its tick of s.
 //
 // due is the earliest time for which the scheduler may have started this run. The run belongs to the latest tick from
@@ -48,10 +57,10 @@ func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []re
 	}
 
 	// The search begins just before due, which may itself be a tick. A schedule without further ticks returns the zero
-	// time, which is not after tick and so ends the loop.
+	// time, which is not after tick and so ends the loop. A schedule without a zone answers in that of the question.
 	var tick time.Time
 	now := time.Now().Add(early)
-	for next := s.Next(due.Add(-time.Nanosecond)); next.After(tick) && !next.After(now); next = s.Next(next) {
+	for next := s.Next(due.UTC().Add(-time.Nanosecond)); next.After(tick) && !next.After(now); next = s.Next(next) {
 		tick = next
 	}
 	if tick.IsZero() {
