@@ -67,15 +67,20 @@ func (e environment) nameVariable(text string, args []string) string {
 	return config.Name(m[1]) + text[len(flag):]
 }
 
-// refuseTypos returns a usage error if the name of a variable is close to one of ours. Commands such as help, which read
-// at most one variable, work regardless.
+// refuseTypos returns a usage error if the name of a variable is close to one that the command reads. Commands such as help,
+// which read at most one variable, work regardless.
 func (e environment) refuseTypos(parsed *kong.Context) error {
 	if command := parsed.Selected(); command != nil && command.Tag.Has("variable") {
 		return nil
 	}
 
+	var read []string
+	for _, flag := range parsed.Flags() {
+		read = append(read, flag.Name)
+	}
+
 	var lines []string
-	for _, typo := range config.Variables(e).Misspelt(flagNames(parsed.Model)) {
+	for _, typo := range config.Variables(e).Misspelt(read, flagNames(parsed.Model)...) {
 		lines = append(lines, typo.Name+" "+typo.Rule())
 	}
 	if len(lines) > 0 {

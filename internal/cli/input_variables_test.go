@@ -61,8 +61,11 @@ func TestVariables_AMisspeltOneIsRefused(t *testing.T) {
 		"REDLOCK_TLL": "REDLOCK_TTL", "REDLOCK_PASSWRD": "REDLOCK_PASSWORD", "REDLOCK_PASSWORDFILE": "REDLOCK_PASSWORD_FILE",
 		"REDLOCK_WIAT": "REDLOCK_WAIT", "REDLOCK_TTL_MAX": "REDLOCK_MAX_TTL", "REDLOCK_SCHEDUAL": "REDLOCK_SCHEDULE",
 		"REDLOK_ONCE_PER": "REDLOCK_ONCE_PER", "RED_LOCK_PREFIX": "REDLOCK_PREFIX", "REDLOCK_ONCE-PER": "REDLOCK_ONCE_PER",
+		"REDLOCK_ONCEPER": "REDLOCK_ONCE_PER", "REDLOCK_ONCE_PRE": "REDLOCK_ONCE_PER", "REDLOCK_SCHEDUEL": "REDLOCK_SCHEDULE",
+		"REDLOCK_PERFIX": "REDLOCK_PREFIX", "REDLOK_MAXTTL": "REDLOCK_MAX_TTL", "REDLOCK_NO_DES": "REDLOCK_NODES",
+		"REDLOCK_NO_SIGNAL_COMMAND_ONLY": "REDLOCK_SIGNAL_COMMAND_ONLY=false", "REDLOCK_NO_BEST_EFFORT": "REDLOCK_BEST_EFFORT=false",
 	} {
-		r := call(t, []string{name + "=S3CRET"}, "acl")
+		r := call(t, []string{name + "=S3CRET"}, "run", "x", "--", "true")
 		requireUsageError(t, r, name+" is not read; is it meant for "+ours+"?")
 		require.NotContains(t, r.err, "S3CRET")
 
@@ -72,20 +75,33 @@ func TestVariables_AMisspeltOneIsRefused(t *testing.T) {
 
 func TestVariables_ThoseOfOthersAreAccepted(t *testing.T) {
 	for who, names := range map[string]string{
-		"Kubernetes": "PORT SERVICE_HOST SERVICE_PORT PORT_6379_TCP SENTINEL_PORT SENTINEL_SERVICE_PORT_REDIS NODES_SERVICE_HOST",
-		"run":        "NAME FENCE UNTIL TICK KEPT INHERITED",
-		"chaos":      "ACTION NODE HOST PORT INDEX",
-		"a script":   "VERSION REDIS_IMAGE BIN HOME URL",
+		"Kubernetes":     "PORT SERVICE_HOST SERVICE_PORT PORT_6379_TCP SENTINEL_PORT SENTINEL_SERVICE_PORT_REDIS NODES_SERVICE_HOST",
+		"run":            "NAME FENCE UNTIL TICK KEPT INHERITED",
+		"chaos":          "ACTION NODE HOST PORT INDEX",
+		"a script":       "VERSION REDIS_IMAGE BIN HOME URL NODES_A NODES_2 NODE_1 NODE1 TTL_S WAIT_S JOB RETRY",
+		"other commands": "JOBS SEED MAX_TERM",
 	} {
-		env := []string{"OTHER_NODE=1", "REDIS_TTL=1"}
+		env := []string{"OTHER_NODE=1", "REDIS_TTL=1", "_REDLOCK_NODES=1"}
 		for name := range strings.FieldsSeq(names) {
 			env = append(env, "REDLOCK_"+name+"=1")
 		}
 
-		r := call(t, env, "acl")
-		require.Zero(t, r.code, "%s: %s", who, r.err)
-		require.Empty(t, r.err, who)
+		requireUsageError(t, call(t, env, "run", "x", "--", "true"), noNodes)
+		requireUsageError(t, call(t, env, "init"), noNodes)
+		require.Empty(t, call(t, env, "acl").err, who)
 	}
+}
+
+// The variable of another command's flag may be close to one that this command reads.
+func TestVariables_ThoseOfAllFlagsAreAccepted(t *testing.T) {
+	parser, err := (&app{flags: &grammar{}}).parser()
+	require.NoError(t, err)
+	var env []string
+	for _, flag := range flagNames(parser.Model) {
+		env = append(env, config.Name(flag)+"=")
+	}
+
+	requireUsageError(t, call(t, env, "--prefix=a:", "run", "x", "--", "true"), noNodes)
 }
 
 // A service may share its environment with the command.

@@ -19,30 +19,40 @@ var childVariables = []string{"REDLOCK_NAME", "REDLOCK_FENCE", "REDLOCK_UNTIL", 
 // serviceLink matches the variables that Kubernetes sets for a Service, whose name may begin with redlock.
 var serviceLink = regexp.MustCompile(`_(SERVICE_HOST|PORT(_.*)?)$`)
 
+// scriptName matches the names that a script chooses on purpose: private and numbered ones. A 0 may be a mistaken O.
+var scriptName = regexp.MustCompile(`^_|[1-9]`)
+
 // Typo is a variable that nothing reads, and the one that it resembles.
 type Typo struct{ Name, Meant string }
 
 // Rule returns what is wrong with t.Name, and what to do.
 func (t Typo) Rule() string {
+	// A flag is negated with --no-, and a variable with its value. Renaming would turn the setting on.
+	if strings.HasPrefix(strings.ToUpper(t.Name), envPrefix+"NO_") && !strings.HasPrefix(t.Meant, envPrefix+"NO") {
+		return "is not read; is it meant for " + t.Meant + "=false? Replace or unset it"
+	}
 	return "is not read; is it meant for " + t.Meant + "? Rename or unset it"
 }
 
-// Misspelt returns the variables whose names are close to that of a setting or a password variable. Other unknown
-// REDLOCK_ variables are left alone, since they may be those of a script or an image.
-func (v Variables) Misspelt(settings []string) (found []Typo) {
-	known := []string{NodePassword, NodePassword + InFile, SentinelPassword, SentinelPassword + InFile}
-	for _, setting := range settings {
-		known = append(known, Name(setting))
+// Misspelt returns the variables whose names are close to that of a password variable, or of one of the settings that the
+// caller reads. The variables of unread settings are no typos. Other unknown REDLOCK_ variables are left alone too, since
+// they may be those of a script or an image.
+func (v Variables) Misspelt(read []string, unread ...string) (found []Typo) {
+	ours := []string{NodePassword, NodePassword + InFile, SentinelPassword, SentinelPassword + InFile}
+	for _, setting := range read {
+		ours = append(ours, Name(setting))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(v)) {
-		if slices.Contains(known, name) || v.isSetForUser(name) {
+		isKnown := slices.Contains(ours, name) || slices.ContainsFunc(unread, func(setting string) bool { return Name(setting) == name })
+		if isKnown || v.isSetForUser(name) || scriptName.MatchString(name) {
 			continue
 		}
 
-		similar := slices.DeleteFunc(slices.Clone(known), func(ours string) bool { return !resembles(letters(name), letters(ours)) })
+		upper := strings.ToUpper(name)
+		similar := slices.DeleteFunc(slices.Clone(ours), func(our string) bool { return !resembles(upper, our) })
 		if len(similar) > 0 {
-			found = append(found, Typo{name, closestName(strings.ToUpper(name), similar)})
+			found = append(found, Typo{name, closestName(upper, similar)})
 		}
 	}
 	return found
@@ -54,27 +64,24 @@ func (v Variables) isSetForUser(name string) bool {
 	return isOfNodeFault || slices.Contains(childVariables, name) || serviceLink.MatchString(name)
 }
 
-// letters returns a variable's name in upper case, and without separators.
-func letters(name string) string { return separators.Replace(strings.ToUpper(name)) }
+// letters returns a variable's name without separators.
+var letters = strings.NewReplacer("_", "", "-", "", ".", "").Replace
 
-var separators = strings.NewReplacer("_", "", "-", "", ".", "")
-
-// maxTypos keeps the long names of different settings apart, such as STOP_TIMEOUT and NODE_TIMEOUT. FromEnv knows only one of them.
-const maxTypos = 3
-
-// resembles reports whether name may be a typo for ours. Both are results of letters.
+// resembles reports whether name, which is in upper case, may be a typo for ours.
 func resembles(name, ours string) bool {
 	// An edit distance overrates letters or words in the wrong order.
-	if slices.Equal(slices.Sorted(slices.Values([]byte(name))), slices.Sorted(slices.Values([]byte(ours)))) {
+	sorted := func(name string) []byte { return slices.Sorted(slices.Values([]byte(letters(name)))) }
+	if slices.Equal(sorted(name), sorted(ours)) {
 		return true
 	}
 
-	// One typo in three letters of the setting is allowed. A name with another beginning is more likely somebody else's.
-	allowed := 1
-	if prefix := letters(envPrefix); strings.HasPrefix(name, prefix) {
-		allowed = min((len(ours)-len(prefix))/3, maxTypos)
+	// A name with another beginning is more likely somebody else's.
+	if !strings.HasPrefix(name, envPrefix) {
+		return levenshtein.ComputeDistance(letters(name), letters(ours)) <= 1
 	}
-	return levenshtein.ComputeDistance(name, ours) <= allowed
+
+	// About one typo in four characters of the setting is allowed. Separators count, so that NODES_A is not NODES.
+	return levenshtein.ComputeDistance(name, ours) <= (len(ours)-len(envPrefix)+1)/4
 }
 
 // closestName returns the element of names with the smallest edit distance from to. Ties go to the longest common
