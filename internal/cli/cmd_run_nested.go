@@ -28,7 +28,7 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	env := maps.Clone(a.env)
 	delete(env, config.Name("permits")) // a nested lock would become a semaphore
 	if !c.isJob() {
-		return env.forChild()
+		return env.forChild(*a.passwords)
 	}
 
 	delete(env, config.Name("schedule"))
@@ -45,13 +45,13 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	}
 
 	if c.schedule == nil {
-		return env.forChild() // REDLOCK_RERUN stays, for nested jobs with a period of their own
+		return env.forChild(*a.passwords) // REDLOCK_RERUN stays, for nested jobs with a period of their own
 	}
 
 	delete(env, config.Name("rerun"))
 	delete(env, "REDLOCK_TICK") // the tick of an enclosing job
 	run, _ := lease.Record()
-	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
+	return env.forChild(*a.passwords, "REDLOCK_TICK="+stamp(run.Tick))
 }
 
 // setting returns a flag and the value of its variable, as an entry of inheritedVariable.

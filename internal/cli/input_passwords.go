@@ -13,23 +13,23 @@ import (
 // This file keeps passwords out of the child's environment and out of messages.
 
 // isSecret reports whether a variable must be hidden from the child.
-func (e environment) isSecret(name string) bool {
+func (e environment) isSecret(name string, loaded config.Passwords) bool {
 	switch name {
 	case config.NodePassword, config.NodePassword + config.InFile, config.SentinelPassword, config.SentinelPassword + config.InFile:
 		return true
 	case "REDLOCK_NODES", "REDLOCK_FROM", "REDLOCK_TO", "REDLOCK_GONE", "REDLOCK_RETIRE":
-		return config.Variables(e).MayHavePassword(e[name])
+		return loaded.MayHavePassword(e[name])
 	}
 	return false
 }
 
-// forChild returns the environment for the child: e without its secrets, plus more.
-func (e environment) forChild(more ...string) []string {
+// forChild returns the environment for the child: e without its secrets, plus more. loaded are the passwords of e.
+func (e environment) forChild(loaded config.Passwords, more ...string) []string {
 	var child []string
 	hidden := e[config.Kept] != "" // an enclosing redlock has hidden secrets
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		switch {
-		case e.isSecret(name):
+		case e.isSecret(name, loaded):
 			hidden = true
 		case name != config.Kept:
 			child = append(child, name+"="+e[name])

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -24,10 +25,10 @@ func TestAPasswordFileThatIsNotThereIsNamed(t *testing.T) {
 
 // A script that locks by itself works by hand; under another redlock it lacks the password, and is told why.
 func TestANestedRedlockReportsThatPasswordsWereWithheld(t *testing.T) {
-	require.Equal(t, []string{"A=b"}, environment{"A": "b"}.forChild())
-	inner := environment{"REDLOCK_PASSWORD": "x"}.forChild()
+	require.Equal(t, []string{"A=b"}, environment{"A": "b"}.forChild(config.Passwords{}))
+	inner := environment{"REDLOCK_PASSWORD": "x"}.forChild(config.Passwords{})
 	require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, inner)
-	require.Equal(t, inner, newEnvironment(inner).forChild(), "also two further in")
+	require.Equal(t, inner, newEnvironment(inner).forChild(config.Passwords{}), "also two further in")
 	const why = "the outer redlock does not pass passwords"
 	require.Contains(t, call(t, inner, "check").err, why)
 	require.NotContains(t, call(t, nil, "check").err, why)
@@ -150,10 +151,10 @@ func TestForChild_SortsVariablesAndWithholdsListsWithPasswords(t *testing.T) {
 	for _, name := range "ABCDEFGHIJKLMNOP" {
 		env = append(env, string(name)+"=1")
 	}
-	require.Equal(t, env, newEnvironment(env).forChild())
+	require.Equal(t, env, newEnvironment(env).forChild(config.Passwords{}))
 	for _, name := range []string{"REDLOCK_NODES", "REDLOCK_FROM", "REDLOCK_TO", "REDLOCK_GONE", "REDLOCK_RETIRE"} {
-		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, environment{name: "u:p@a\r\nREDIS://b"}.forChild(), name)
-		require.Equal(t, []string{name + "=a\nb"}, environment{name: "a\nb"}.forChild())
+		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, environment{name: "u:p@a\r\nREDIS://b"}.forChild(config.Passwords{}), name)
+		require.Equal(t, []string{name + "=a\nb"}, environment{name: "a\nb"}.forChild(config.Passwords{}))
 	}
 }
 
@@ -163,18 +164,33 @@ func TestForChild_WithholdsALoginThatMayBeAPassword(t *testing.T) {
 		"redis+sentinel://S3CRET@a,b/main?sentinel_password_file=/p", "redis://u@a?password_file=/p,redis://S3CRET@b",
 	} {
 		env := environment{"REDLOCK_NODES": list, "REDLOCK_TO": list, "REDLOCK_SENTINEL_PASSWORD": "x"}
-		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, env.forChild(), list)
+		require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, env.forChild(config.Passwords{}), list)
 	}
 
 	for _, env := range []environment{
-		{"REDLOCK_NODES": "redis://redlock@a", "REDLOCK_PASSWORD_FILE": "/p"},
-		{"REDLOCK_NODES": "redis://redlock@a", "REDLOCK_PASSWORD": "x"},
 		{"REDLOCK_NODES": "redis://redlock@a?password_file=/p"},
 		{"REDLOCK_NODES": "redis://redlock@a?auth_empty_password=true"},
 		{"REDLOCK_NODES": "unix:///run/redis@main/redis.sock"},
 		{"REDLOCK_NODES": "rediss://a?ca_file=/ca@main"},
 	} {
-		require.Contains(t, env.forChild(), "REDLOCK_NODES="+env["REDLOCK_NODES"])
+		require.Contains(t, env.forChild(config.Passwords{}), "REDLOCK_NODES="+env["REDLOCK_NODES"])
+	}
+}
+
+func TestRun_PassesALoginOnOnlyIfItHasAPassword(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	list := "redis://default@" + server.Addr() // this user takes any password
+
+	for password, want := range map[string]string{"x\n": list, "\n": ""} {
+		file := filepath.Join(t.TempDir(), "password")
+		require.NoError(t, os.WriteFile(file, []byte(password), 0o600))
+		env := []string{"REDLOCK_NODES=" + list, "REDLOCK_PASSWORD_FILE=" + file, "REDLOCK_NODE_TIMEOUT=2s"}
+
+		r := run(t, env, "run", "--unsafe-test-mode", "job", "--", "sh", "-c", `printf %s "$REDLOCK_NODES"`)
+
+		require.Zero(t, r.code, r.err)
+		require.Equal(t, want, r.out)
 	}
 }
 

@@ -160,17 +160,16 @@ func hasPassword(text string) bool {
 	return isBeforeHost || isParameter || foreignPassword.MatchString(text)
 }
 
-// MayHavePassword is [HasPassword], and also reports a user for whom neither the address nor v has a password. redis-cli
+// MayHavePassword is [HasPassword], and also reports a user for whom neither the address nor p has a password. redis-cli
 // reads redis://WORD@host as a password, so that word may well be one.
-func (v Variables) MayHavePassword(list string) bool {
-	suppliesPassword := v[NodePassword] != "" || v.passwordPath(NodePassword) != ""
+func (p Passwords) MayHavePassword(list string) bool {
 	return HasPassword(list) || slices.ContainsFunc(Split(list), func(node string) bool {
 		scheme, rest := splitScheme(node)
 		if scheme != "unix" && unescapedPassword.MatchString(rest) {
 			return true
 		}
 
-		isUser := suppliesPassword || completesLogin.MatchString(rest)
+		isUser := p.Node != "" || completesLogin.MatchString(rest)
 		return hasLogin.MatchString(rest) && !isUser
 	})
 }
