@@ -27,7 +27,7 @@ func TestSplitNodes(t *testing.T) {
 		"redis+sentinel://a:1,b:2/name": {"redis+sentinel://a:1,b:2/name"},
 		"redis+sentinel://a:1,b:2/n,redis+cluster://c:1,d:2?votes=3,redis://e:1": {"redis+sentinel://a:1,b:2/n", "redis+cluster://c:1,d:2?votes=3", "redis://e:1"},
 		"a:1\nb:2\r\n\r\n  c,\n":                               {"a:1", "b:2", "c"},
-		",redis://a,\n,redis://b , c:1 ,d":                     {"redis://a", "redis://b", "c:1", "d"},
+		",redis://a,\n,redis://b , c:1 ,d":                     {"", "redis://a", "", "redis://b", "c:1", "d"},
 		"redis://a,b:1\nu:p@c,\nu:p@d":                         {"redis://a", "b:1", "u:p@c", "u:p@d"},
 		"REDIS://a,Rediss://:p,w@b":                            {"REDIS://a", "Rediss://:p,w@b"},
 		"sentinel://a,\n  b/n\nsentinel://c,d/n":               {"sentinel://a,\n  b/n", "sentinel://c,d/n"},
@@ -35,7 +35,7 @@ func TestSplitNodes(t *testing.T) {
 		"redis://u:123\n@h":                                    {"redis://u:123\n@h"},
 		"sentinel://a/n?sentinel_password=p\n&db=1":            {"sentinel://a/n?sentinel_password=p\n&db=1"},
 		"redis://a:1\nb\nredis://[::1]:2\nc\nredis://d:1/2\ne": {"redis://a:1", "b", "redis://[::1]:2", "c", "redis://d:1/2", "e"},
-		" ,\n":                                         nil,
+		" \n":                                          nil,
 		"unix:///a,b.sock,c:1":                         {"unix:///a,b.sock", "c:1"},
 		"redis1,redis2, redis3/1":                      {"redis1", "redis2", "redis3/1"},
 		"redis1,redis2:1,redis://:p,w@h,g":             {"redis1", "redis2:1", "redis://:p,w@h", "g"},
@@ -47,6 +47,18 @@ func TestSplitNodes(t *testing.T) {
 		"redis+sentinel://a,b/n?sentinel_password=p,w": {"redis+sentinel://a,b/n?sentinel_password=p,w"},
 	} {
 		require.Equal(t, want, config.Split(in), in)
+	}
+}
+
+func TestNodeList_AnEmptyEntryIsRefused(t *testing.T) {
+	for _, lists := range [][]string{
+		{"a:1,,"}, {",a:1"}, {"a:1, ,b:1"}, {"a:1,\n,\nb:1"}, {","}, {"a:1", ""},
+		{"redis://a:1,,"}, {"redis://a/1,,b:1"}, {"unix:///a.sock,,unix:///b.sock"}, {"sentinel://a/m,,sentinel://b/m"}, {"cluster://a,,"},
+	} {
+		for _, passwords := range []config.Passwords{{}, {Node: "p"}, {Node: "p", NodeFile: os.DevNull}} {
+			_, err := redlock.ParseNodes(passwords.URLs(lists...)...)
+			require.ErrorContains(t, err, "has no host", "%q", lists)
+		}
 	}
 }
 
@@ -95,10 +107,16 @@ func FuzzListLayout(f *testing.F) {
 			if !strings.Contains(address, "://") {
 				separator %= lineEnds // behind a comma it may be one more host, or a piece of a password
 			}
+			if list != "" {
+				list += separators[separator]
+			}
 			want = append(want, address)
-			list += separators[separator] + address
+			list += address
 		}
 
+		if list == "" {
+			return
+		}
 		for _, end := range separators {
 			require.Equal(t, want, config.Split(list+end), "%q", list+end)
 		}

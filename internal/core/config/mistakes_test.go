@@ -49,6 +49,7 @@ func TestAMistakenAddressIsToldWhatToWrite(t *testing.T) {
 		"begin the address with redi": {"redis://h?ssl=true", "redis+cluster://h?tls=true"},
 		"before the host":             {"redis://h?password=SEC@RET"},
 		"ca_file, cert_file":          {"rediss://h?ssl_ca_certs=ca.pem"},
+		"has an empty db=":            {"redis+cluster://h?db=", "redis+cluster://h/1?db", "redis+sentinel://h/m?db=", "unix:///a.sock?db=", "rediss://h?db="},
 		"database is written as /1":   {"redis://h?db=1", "redis://h?node_timeout=1s"},
 		"unknown parameter":           {"redis+sentinel://h/m?sentinel_password=SEC@RET&what=1"},
 	} {
@@ -117,7 +118,6 @@ func TestParse_ReadsAGroupsDatabaseFromItsPath(t *testing.T) {
 		"redis+sentinel://h:1,g:2/m/12/":                    {master: "m", db: 12},
 		"redis+sentinel://h/m/0":                            {master: "m"},
 		"redis+sentinel://h/m/1?db=1":                       {master: "m", db: 1},
-		"redis+sentinel://h/m/1?db=":                        {master: "m", db: 1},
 		"rediss+sentinel://u:a%2Fb@h,g/m/1?server_name=x":   {master: "m", password: "a/b", db: 1},
 		"valkey+sentinel://:p@h/m/1?sentinel_password=a%2F": {master: "m", password: "p", db: 1},
 

@@ -18,17 +18,13 @@ var (
 	bareHost           = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
 
-// Split splits a list of addresses at commas and line breaks, and omits empty entries. It keeps the commas inside
-// passwords and inside the URLs of Sentinel groups and Clusters. A list without any URL or credentials is split at
-// every separator. Text in another program's format (a foreignForm) stays whole.
+// Split splits a list of addresses at commas and line breaks. It keeps the commas inside passwords and inside the URLs
+// of Sentinel groups and Clusters. A list without any URL or credentials is split at every separator. Text in another
+// program's format (a foreignForm) stays whole.
+//
+// Blank lines and one final comma are dropped. Any other empty entry is kept for [Parse] to refuse, since it may stand
+// for a variable that is not set.
 func Split(list string) (nodes []string) {
-	add := func(node string) {
-		node = strings.TrimSpace(node)
-		if node != "" {
-			nodes = append(nodes, node)
-		}
-	}
-
 	list = strings.TrimSpace(list)
 
 	// Any piece of a foreignForm may be a password, which an error would print as a host.
@@ -40,16 +36,19 @@ func Split(list string) (nodes []string) {
 	onlyHosts := !strings.Contains(list, "://") && !strings.Contains(list, "@")
 	for _, at := range separatorPattern.FindAllStringIndex(list, -1) {
 		if onlyHosts || isAddressEnd(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
-			add(list[begin:at[0]])
+			nodes = append(nodes, strings.TrimSpace(list[begin:at[0]]))
 			begin = at[1]
 		}
 	}
-	add(list[begin:])
+	if last := strings.TrimSpace(list[begin:]); last != "" {
+		nodes = append(nodes, last)
+	}
 	return nodes
 }
 
 // isAddressEnd reports whether separator ends the address node. rest is the text after the separator.
 func isAddressEnd(node, separator, rest string) bool {
+	rest = strings.TrimLeft(rest, ", \t\r\n") // the text after empty entries decides
 	if node == "" || rest == "" || schemePrefix.MatchString(rest) {
 		return true
 	}
@@ -96,7 +95,12 @@ func (v Variables) URLs(lists ...string) ([]string, error) {
 // URLs splits the lists into addresses, and adds the passwords to those that have none.
 func (p Passwords) URLs(lists ...string) (urls []string) {
 	for _, list := range lists {
-		for _, node := range Split(list) {
+		nodes := Split(list)
+		if len(nodes) == 0 && len(lists) > 1 {
+			nodes = []string{""} // an empty entry, as from --nodes "$A" --nodes "$B"
+		}
+
+		for _, node := range nodes {
 			urls = append(urls, p.Apply(node))
 		}
 	}

@@ -71,6 +71,11 @@ func parseQuery(u *url.URL) (map[string]string, error) {
 		return nil, err
 	}
 
+	// In database 0 this client might lock beside the real holder.
+	if slices.Contains(query["db"], "") {
+		return nil, errors.New("has an empty db=, as from a variable that is not set; give the database's number, or leave the parameter out")
+	}
+
 	maps.DeleteFunc(query, func(name string, _ []string) bool {
 		return slices.Contains(tuningParams, name) || slices.Contains(labelParams, name)
 	})
