@@ -52,6 +52,7 @@ func TestCheck_WarnsIfAFailoverWouldLeaveTooFewReplicas_OnRedis(t *testing.T) {
 
 	// The lock's own user may not read the setting.
 	tellServer(t, master, "acl setuser default -config")
+	require.Contains(t, found(awaitNoSpare(t, l, 0)[0], redlock.Info), "and min-replicas-to-write: CONFIG GET failed")
 	tellServer(t, servers[2], "replicaof no one")
 	require.Contains(t, awaitNoSpare(t, l, 1)[0].Verdict.Text, "a failover may not bring them back")
 }

@@ -61,12 +61,20 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 	backlogAdvice := fmt.Sprintf("%s to 0 or above %d", backlogTTL, quarantine/time.Second)
 	lagAdvice := fmt.Sprintf("%s to at most %d", maxLag, maxLagSeconds)
 	const everywhere = ", on the master and its replicas"
+	unread := backlogTTL + " and " + maxLag
+	unreadAdvice := "nothing, if they have their defaults; otherwise set " + backlogAdvice + ", and " + lagAdvice
+	if f.RequiresReplicas() { // checkNextFailover then has to assume that one is required
+		unread = backlogTTL + ", " + maxLag + " and " + toWrite
+		unreadAdvice = "keep more replicas than " + toWrite + ", or the next failover stops all locks; " +
+			"unless the other two have their defaults, set " + backlogAdvice + ", and " + lagAdvice
+	}
+
 	switch {
 	case err == nil:
 	case diag.IsTimeout(err) || ctx.Err() != nil:
-		r.addUnchecked(ctx, backlogTTL+" and "+maxLag, err)
+		r.addUnchecked(ctx, unread, err)
 	default: // expected, since ACLs and managed services refuse CONFIG
-		r.add(Info, "not checked: "+backlogTTL+" and "+maxLag+": CONFIG GET failed", "nothing, if they have their defaults; otherwise set "+backlogAdvice+", and "+lagAdvice)
+		r.add(Info, "not checked: "+unread+": CONFIG GET failed", unreadAdvice)
 	}
 
 	// A setting that was not read is 0, and causes no warning. A server forgets its former replication ID when it frees
