@@ -45,8 +45,8 @@ type NodeReport struct {
 	Findings []Finding
 	// RoundTrip is the shortest of the node's recent round-trip times, or 0 if the node did not answer.
 	RoundTrip time.Duration
-	// OtherPrefixes lists the other key prefixes for which the node has a seal, sorted. The list may be incomplete if a
-	// Finding says that they were not checked.
+	// OtherPrefixes lists the other key prefixes for which the node has a seal, sorted. A node that lacks this Locker's
+	// seal omits those for which it is retired. The list may be incomplete if a Finding says that they were not checked.
 	OtherPrefixes []string
 	// Verdict is about all nodes of the Locker, and so is the same in each of its reports. In those of
 	// [Sharded.Check] it is about the node's group.

@@ -19,7 +19,8 @@ type quorumRule struct{ n, need int }
 // majority is the rule of an acquire.
 func (l *Locker) majority() quorumRule { return quorumRule{len(l.nodes.Voters), l.nodes.Majority} }
 
-// everyNode is the rule of Init and of a change of the nodes.
+// everyNode is the rule of a change of the nodes, and of a new deployment. Init returns no error for a minority that it can
+// spare, so its errors follow this rule too.
 func (l *Locker) everyNode() quorumRule { return quorumRule{len(l.nodes.Voters), len(l.nodes.Voters)} }
 
 // withKinds returns err, which may be nil, with the kinds that follow from the nodes' errors in it. As for an acquire

@@ -71,9 +71,13 @@ func (c *initCmd) Run(a *app) error {
 	}
 
 	text := "initialized: the nodes are sealed"
-	if outcome.Idle {
+	switch {
+	case outcome.Idle:
 		text = "nothing to do: the nodes are already initialized"
+	case outcome.NotVoting != nil:
+		text = "initialized: a quorum of the nodes is sealed"
 	}
+
 	// After these two flags, a user who locks next should know that the lock may have to wait.
 	if skipsWait := c.Replace || c.Force; skipsWait && hasQuarantine(a.ctx, l) {
 		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, as redlock init without this flag does"
@@ -95,7 +99,7 @@ func (c *initCmd) retire(a *app) error {
 		return err
 	}
 
-	l, err := redlock.New(nodes, a.options()...)
+	l, err := a.open(nodes)
 	if err != nil {
 		return err
 	}

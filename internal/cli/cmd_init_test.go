@@ -38,6 +38,20 @@ func TestInit_FailsWithTheCauseIfTheServerDoesNotVote(t *testing.T) {
 	require.Regexp(t, "no quorum .*NOREPLICAS", got.err)
 }
 
+func TestInit_DoesNotCallANodeSealedThatRefusesItsSeal(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := prefixedFleet(t, "lock:", "lock:")
+	full := redistest.Admin(t, f.servers[0])
+	require.NoError(t, full.ConfigSet(t.Context(), "maxmemory", "1").Err())
+	require.NoError(t, full.FlushAll(t.Context()).Err())
+
+	got := f.exits(t, exitOK, "init")
+
+	require.Contains(t, got.err, "OOM")
+	require.Equal(t, "initialized: a quorum of the nodes is sealed\n", got.out)
+}
+
 // The seal is all that refuses a client of the old list.
 func TestAChangeWarnsOfAServerThatMayEvictItsSeal(t *testing.T) {
 	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"}})

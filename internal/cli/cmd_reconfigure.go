@@ -38,6 +38,8 @@ func (c *reconfigureCmd) Run(a *app) error {
 		}
 	}
 
+	a.watchPrefixOf(from) // the new list may be empty, or have the seals of other applications
+
 	// The Locker is for the list that shall be active afterwards, which the global flags describe.
 	if c.Undo {
 		from, to = to, from

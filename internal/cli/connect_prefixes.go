@@ -46,6 +46,17 @@ func (a *app) open(nodes []redlock.Node, more ...redlock.Option) (*redlock.Locke
 	return l, nil
 }
 
+// watchPrefixOf reads the seals of nodes that the command's Locker does not have, so that the warning is about them.
+func (a *app) watchPrefixOf(nodes []redlock.Node) {
+	l, err := a.open(nodes, redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return // the command reports what is wrong with its nodes
+	}
+	defer l.Close()
+
+	nodeset.Of(l).ReadSealedTTL(a.ctx)
+}
+
 // warnOfPrefix prints the warning of [app.tellPrefixes].
 func (a *app) warnOfPrefix() {
 	a.tellPrefixes(func(text string) { fmt.Fprintln(lineWriter{a.errs}, "redlock: warning:", text) })

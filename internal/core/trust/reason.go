@@ -119,8 +119,8 @@ func (m *Membership) showsOwnSettings() bool {
 	return slices.ContainsFunc(m.observations, observation.hasOwnSettings)
 }
 
-// evictionAdvice returns the next step in a quarantine of a server that evicts keys. The command's steps include init,
-// which nobody should learn from an error during an outage, so check gives them.
+// evictionAdvice returns the next step in a quarantine of a server that evicts keys. The command's user is sent to
+// check, which has room for the steps.
 func (n *State) evictionAdvice() string {
 	if !n.server.facts.Evicts() {
 		return "" // the policy has been corrected

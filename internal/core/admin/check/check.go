@@ -95,17 +95,18 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Repo
 
 		answered = append(answered, i)
 		Server(s, r, i, a.Reply)
-		checkSeal(s, r, i, a.Reply, now, mayBeNew)
+		checkSeal(s, r, i, a.Reply, now)
 		checkRoundTrip(s, r, i)
 	}
 
 	// Further requests go only to the nodes that have answered. Ask would take a nil list for all nodes.
 	writes := testWrites(ctx, s, answered)
 	var doubted []int
+	hasOtherDatabase := false
 	if len(answered) > 0 {
 		checkClocks(ctx, s, reports, answered)
 		doubted = checkRights(ctx, s, reports, answered, writes)
-		checkDatabases(ctx, s, reports, answered)
+		hasOtherDatabase = checkDatabases(ctx, s, reports, answered)
 	}
 	ballots := ballotsOf(ctx, s, writes, doubted)
 	quarantines := describeQuarantines(s, writes, ballots)
@@ -132,6 +133,9 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Repo
 	// The scan comes last, since it may use up ctx.
 	if len(answered) > 0 {
 		checkPrefixes(ctx, s, reports, answered, scanLimit)
+	}
+	if mayBeNew {
+		adviseOnFirstSeals(s, reports, hasOtherDatabase)
 	}
 
 	// A finding about the whole list goes to the first report.
@@ -208,8 +212,8 @@ func showsOutage(a node.Answer) bool {
 	return a.Reply.Seal != "" || a.Reply.Facts.Promoted || mayHaveEvictedSeal
 }
 
-// checkSeal reports on the node's seal and quarantine. mayBeNew says that nothing shows an earlier use of the nodes.
-func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock.Moment, mayBeNew bool) {
+// checkSeal reports on the node's seal and quarantine.
+func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock.Moment) {
 	if s.Deployment.Mode == seal.Test {
 		if err := s.Voters[i].TestModeError(); err != nil {
 			what, do := diag.Advice(err, "")
@@ -229,12 +233,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		r.add(Problem, "it is sealed for another setting: "+got.Contrast(reply.Seal, "this client has", spec), got.Advice(spec, s.Reader))
 
 	case seal.Missing:
-		do := sealAdvice(s, i, reply)
-		// The test mode has no quarantine, so it must not be suggested for a node that may have lost locks.
-		if mayBeNew {
-			do = diag.ForReader("call Locker.Init", "run redlock init") + ", which waits until the node votes, or " + do + ". In tests only, use " + s.Reader.TestMode()
-		}
-		r.add(Problem, "it has no seal: it is new, or it lost its data", do)
+		r.add(Problem, noSeal, sealAdvice(s, i, reply))
 
 	case seal.Stale:
 		do := sealAdvice(s, i, reply)
@@ -259,6 +258,27 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 			// Clients also measure the quarantine by their own clocks, from the seal's time.
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
 				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that ("+diag.ForReader("WithWait", "redlock run --wait")+"), which corrects the seal; and synchronize the clocks with NTP")
+		}
+	}
+}
+
+const noSeal = "it has no seal: it is new, or it lost its data"
+
+// adviseOnFirstSeals completes the advice on the missing seals of a list that shows no earlier use. Only such a list may
+// hear of the test mode, which has no quarantine.
+func adviseOnFirstSeals(s *nodeset.Set, reports []Report, hasOtherDatabase bool) {
+	before := diag.ForReader("call Locker.Init", "run redlock init") + ", which waits until the node votes, or "
+	after := ". In tests only, use " + s.Reader.TestMode()
+
+	// A seal under a forgotten prefix or database would make the mistake look like a deployment.
+	if hasOtherDatabase || slices.ContainsFunc(reports, func(r Report) bool { return len(r.OtherPrefixes) > 0 }) {
+		before = "give the prefix and the database of your clients, since others than these have a seal. Only if these are right, "
+		after = ""
+	}
+
+	for _, r := range reports {
+		if i := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.What == noSeal }); i >= 0 {
+			r.Findings[i].Do = before + r.Findings[i].Do + after
 		}
 	}
 }

@@ -83,12 +83,13 @@ func checkDeployments(ctx context.Context, s *nodeset.Set, reports []Report) {
 	}
 }
 
-// checkDatabases reports other databases on the same servers that are sealed for our prefix.
-func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
+// checkDatabases reports other databases on the same servers that are sealed for our prefix, and whether there are any.
+func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) (found bool) {
 	for _, i := range nodes {
 		r := &reports[i]
 		own, dbs, err := sealedElsewhere(ctx, s, i)
 		for _, db := range dbs {
+			found = true
 			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, own),
 				"give every client the same database number; to keep applications apart, use different prefixes ("+prefixSetting()+")")
 		}
@@ -101,6 +102,7 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 			r.addUnchecked(ctx, "the server's other databases", diag.Explain(err))
 		}
 	}
+	return found
 }
 
 // sealedElsewhere returns the database of node i, and its other databases that have our seal key. The first comes from

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // This file finds the other prefixes for which the nodes are sealed, since clients that differ in their prefix by
@@ -42,30 +45,63 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		}
 
 		// Only a complete scan shows that our own seal is absent.
-		r.OtherPrefixes = slices.Compact(slices.Sorted(slices.Values(others[i])))
+		r.OtherPrefixes = others[i]
 		judgePrefixes(s, r, !ours[i] && failed[i] == nil)
 	}
 }
 
-// scanSeals returns for each node whether it has our seal, the prefixes of its other seals, and why its scan ended early.
+// scanSeals returns for each node whether it has our seal, the sorted prefixes of its other seals, and why its scan ended
+// early.
 func scanSeals(ctx context.Context, s *nodeset.Set, unpaced bool) (ours []bool, others [][]string, failed []error) {
 	ours = make([]bool, len(s.Voters))
-	others = make([][]string, len(s.Voters))
+	sites := make([]map[string]*node.Voter, len(s.Voters)) // by prefix; one bucket of a Cluster's vote stands for all
+	for i := range sites {
+		sites[i] = make(map[string]*node.Voter)
+	}
 
 	// The error of Scan is not needed, since failed says which nodes it has not finished.
 	failed, _ = s.Scan(ctx, nodeset.Search{Glob: backend.SealPrefix + "*", Unpaced: unpaced, Found: func(at *node.Voter, key string) error {
 		if i := at.Config().Index; key == s.Deployment.SealKey {
 			ours[i] = true
 		} else {
-			others[i] = append(others[i], strings.TrimPrefix(key, backend.SealPrefix))
+			sites[i][strings.TrimPrefix(key, backend.SealPrefix)] = at
 		}
 		return nil
 	}})
+
+	// The seals are read only where their prefixes are offered in place of ours, since an ACL may refuse and log that.
+	for i := range sites {
+		prefixes := slices.Sorted(maps.Keys(sites[i]))
+		if !ours[i] {
+			prefixes = withoutRetired(ctx, s, prefixes, sites[i])
+		}
+		others = append(others, prefixes)
+	}
 	return ours, others, failed
 }
 
-// OtherPrefixes returns the sorted prefixes other than that of s for which a node has a seal. If no node was read to its
-// end, err says why. It reads as fast as it can, so ctx must end soon.
+// withoutRetired returns the prefixes whose seal on their site is not known to be retired.
+func withoutRetired(ctx context.Context, s *nodeset.Set, prefixes []string, siteOf map[string]*node.Voter) (inUse []string) {
+	var sites []*node.Voter
+	for _, prefix := range prefixes {
+		sites = append(sites, siteOf[prefix])
+	}
+	answers, _ := s.AskOf(ctx, sites, nil, func(i int) backend.Call { return inspect.KeyCall(backend.SealPrefix + prefixes[i]) })
+
+	for i, prefix := range prefixes {
+		var got seal.Seal
+		if i < len(answers) && answers[i].Code == backend.OK {
+			got, _ = seal.Parse(inspect.StateIn(answers[i].Reply).Value)
+		}
+		if got.Mode != seal.Retired {
+			inUse = append(inUse, prefix)
+		}
+	}
+	return inUse
+}
+
+// OtherPrefixes returns the sorted prefixes other than that of s for which a node has a seal that is not retired. If no
+// node was read to its end, err says why. It reads as fast as it can, so ctx must end soon.
 func OtherPrefixes(ctx context.Context, s *nodeset.Set) (prefixes []string, err error) {
 	_, others, failed := scanSeals(ctx, s, true)
 	prefixes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(others...))))
