@@ -132,6 +132,38 @@ func TestCommandOnly_StopsWhatTheCommandLeavesBehind(t *testing.T) {
 	}
 }
 
+// The worker was there at the signal, and has to be stopped. The clean-up ends only after that.
+func TestCommandOnly_SparesACleanUpThatStartsAfterTheSignal(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+
+	for _, verb := range []string{"run", "elect"} {
+		t.Run(verb, func(t *testing.T) {
+			t.Parallel()
+			mark := filepath.Join(t.TempDir(), "mark")
+			cleanUp := script(t, "while kill -0 $1; do sleep 0.01; done; sleep 0.3 && touch "+mark)
+			cmd := process(t, f.env, verb, verb, "--", script(t, "sleep 100 & trap '"+cleanUp+" $! & exit 0' TERM; echo $!; wait"))
+			_, errs := startAndReadPID(t, cmd)
+
+			require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+			require.NoError(t, cmd.Wait(), errs())
+			require.FileExists(t, mark)
+		})
+	}
+}
+
+func TestCommandOnly_StopsAWorkerThatAReloadHasStarted(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	cmd := process(t, longFleet(t).env, "elect", "job", "--", script(t, "trap 'sleep 100 & exit 0' HUP; echo $$; while :; do sleep 0.01; done"))
+	_, errs := startAndReadPID(t, cmd)
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGHUP))
+	require.NoError(t, cmd.Wait(), errs())
+	require.NotContains(t, errs(), "--stop-timeout")
+}
+
 func TestCommandOnly_ALostLeaseStopsEveryProcess(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

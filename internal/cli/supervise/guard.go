@@ -171,6 +171,8 @@ func (g *guard) forward(sig syscall.Signal) {
 	switch {
 	case isStop(sig) && g.exited:
 		// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
+	case g.CommandOnly && g.exited && !isFromTerminal && !IsTermination(sig):
+		// Its addressee is gone. A signal such as SIGUSR1 would kill the remaining processes, whose status nobody sees.
 	case sparesDescendants && !isFromTerminal:
 		g.tree.signalCommand(sig)
 	case sparesDescendants && IsTermination(sig):
@@ -209,7 +211,7 @@ func (g *guard) nameRest() {
 	if isDue && !g.hasNamedRest && g.isAwaitingRest() {
 		g.hasNamedRest = true
 		g.say(report{Notice: "the command has exited, and the lock is kept until the processes that it started have exited too: " + g.tree.names(g.reach()) +
-			"; to run a daemon without the lock, start it with setsid"})
+			"; to run a daemon without the lock, start it with setsid -f PROGRAM </dev/null >/dev/null 2>&1"})
 	}
 }
 

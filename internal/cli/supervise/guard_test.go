@@ -130,6 +130,7 @@ func TestHowAJobEnds(t *testing.T) {
 		"background is awaited":  {at: events{1: ends(0, true, true), 40: func(s *fakeJob) { s.workers = false }}, want: "[over 40s]"},
 		"background is cut":      {at: events{1: ends(0, true, false)}, want: "[terminated all 58s killed all 59.98s over 59.98s]", cut: true},
 		"background gets TERM":   {at: events{0: commandOnly, 1: ends(0, true, true), 5: receives(bySupervisor, term)}, want: "[terminated 5.05s rest 5.05s killed 35.25s over 35.25s]"},
+		"background and USR1":    {at: events{0: commandOnly, 1: ends(0, true, false), 5: receives(bySupervisor, syscall.SIGUSR1), 9: gone}, want: "[over 9s]"},
 		"a daemon is awaited":    {rest: AwaitAll, at: events{1: ends(0, false, true), 40: gone}, want: "[over 40s]"},
 		"background is stopped":  {rest: StopRest, at: events{1: ends(0, false, true)}, want: "[rest all 1.1s killed all 31.25s over 31.25s]"},
 		"a clean stop has time":  {at: events{1: receives(bySupervisor, term), 2: ends(0, true, false), 9: gone}, want: "[terminated 1.05s rest 2.1s over 9s]"},

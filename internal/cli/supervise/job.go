@@ -31,6 +31,7 @@ type job struct {
 	status         syscall.WaitStatus     // the command's status, once it is reaped
 	group          int                    // the command's process group at the last poll
 	signalled      map[int]syscall.Signal // the process groups that are to terminate, each with its signal; 0 if it got none
+	claimed        []process              // the processes at the last request that the command terminate; nil before one
 	namesElsewhere []string               // the signalled programs that are listed in elsewhere
 	starting       []process              // the processes that got a stop signal for a handler that may not be their own
 
@@ -174,14 +175,14 @@ func (j *job) signalCommand(sig syscall.Signal) {
 		return
 	}
 
-	j.claimWorkers()
+	j.claimWorkers(sig)
 	_ = syscall.Kill(j.command, sig)
 	_ = syscall.Kill(j.command, syscall.SIGCONT)
 }
 
 // interrupt sends a termination signal to the command's process group, as a terminal does, followed by SIGCONT.
 func (j *job) interrupt(sig syscall.Signal) {
-	j.claimWorkers()
+	j.claimWorkers(sig)
 	j.signal(sig)
 	for _, group := range j.groups() {
 		j.signalled[group] = sig
@@ -191,12 +192,21 @@ func (j *job) interrupt(sig syscall.Signal) {
 
 // claimWorkers records that the command's descendants are to terminate with it. A worker in a session of its own would
 // otherwise pass for a daemon once the command has exited, and run on without the lock.
-func (j *job) claimWorkers() {
+func (j *job) claimWorkers(sig syscall.Signal) {
+	if sig != syscall.SIGHUP { // it may mean "reload", after which new processes are workers too
+		j.claimed = j.processes(withDaemons)
+	}
+
 	for _, p := range j.processes(butDaemons) {
 		if _, isKnown := j.signalled[p.group]; !isKnown {
 			j.signalled[p.group] = 0
 		}
 	}
+}
+
+// isCleanUp reports whether a process was started after the command was asked to terminate.
+func (j *job) isCleanUp(pid int) bool {
+	return j.claimed != nil && !slices.ContainsFunc(j.claimed, func(p process) bool { return p.pid == pid })
 }
 
 // suspend sends a stop signal to the command's process group. If the command handles the signal, it may mean something
@@ -286,7 +296,9 @@ func (j *job) terminateRest(r reach) {
 		j.terminate(syscall.SIGTERM, r)
 	}
 
-	for _, p := range slices.DeleteFunc(j.processes(r), asked) {
+	// A clean-up that the command has left is spared with its descendants. A worker's are stopped, however new they are.
+	workers := descendants(os.Getpid(), slices.DeleteFunc(j.children(r), j.isCleanUp))
+	for _, p := range slices.DeleteFunc(workers, asked) {
 		j.recordSignal(syscall.SIGTERM, p)
 		_ = p.signal(syscall.SIGTERM, syscall.SIGCONT)
 	}
