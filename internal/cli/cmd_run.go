@@ -186,6 +186,7 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	if err != nil {
 		return c.exitWith(a, err)
 	}
+	log.endWait()
 	c.noteZone(a, lease)
 
 	c.logGrant(a, lease, begin)

@@ -75,16 +75,27 @@ func TestDeferredLog_KeepsAfterASuccessOnlyWhatNeedsAnOperator(t *testing.T) {
 	h := &deferredLog{w: &out}
 	log := events.NewLog(logTo(h), clock.System())
 	log.ForNode("down").ReportNoVote("down", io.EOF)
-	back := log.ForNode("back")
-	back.ReportNoVote("back", io.EOF)
-	back.ReportVote("back")
-	unguarded := node.Config{Name: "unguarded", Deployment: &node.Deployment{Settings: seal.Settings{Mode: seal.BestEffort}}}
-	log.ForNode(unguarded.Name).ReportLoss(unguarded, node.Event{Loss: "a restart"})
+	const vote = "redis+cluster://back?votes=3#1"
+	back := log.ForNode(vote)
+	back.ReportNoVote(vote, io.EOF)
+	h.endWait()
+	back.ReportVote(vote + " bucket 7")
 
 	h.dropOvercome()
 	h.flush()
 
-	require.Regexp(t, `^.*does not vote" node=down .*\n.*node=unguarded .*\n$`, out.String())
+	require.Regexp(t, `^.*does not vote" node=down .*\n$`, out.String())
+}
+
+func TestDeferredLog_ReportsAtTheGrantThatALockMayHaveTwoHolders(t *testing.T) {
+	var out strings.Builder
+	h := &deferredLog{w: &out}
+	unguarded := node.Config{Name: "a", Deployment: &node.Deployment{Settings: seal.Settings{Mode: seal.BestEffort}}}
+	events.NewLog(logTo(h), clock.System()).ForNode("a").ReportLoss(unguarded, node.Event{Loss: "a restart"})
+
+	h.endWait()
+
+	require.Contains(t, out.String(), "two holders")
 }
 
 func TestRun_MentionsAQuarantineThatItWaitedOutOnlyIfTheJobFails(t *testing.T) {

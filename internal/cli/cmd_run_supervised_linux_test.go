@@ -201,6 +201,39 @@ func TestRun_HoldsTheLockForADaemonOnlyWithAll(t *testing.T) {
 	require.FileExists(t, mark, "the lock was kept for it")
 }
 
+func TestRun_ReportsAtOnceANodeThatFailsWhileASilentJobRuns(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+	_, errs := startAndReadPID(t, process(t, f.env, "run", "--wait", "1m", "--exit-held", "0", "job", "--", "sh", "-c", "echo $$; exec sleep 100"))
+
+	f.servers[0].Kill()
+
+	require.Eventually(t, func() bool { return strings.Contains(errs(), noVoteWarning) }, 2*waitFor, tick)
+}
+
+// The daemon must not inherit the pipe to tee, which would keep the lock for as long as the daemon runs.
+func TestRun_ItsAdviceOnDaemonsWorksInAScriptThatCopiesItsOutput(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+	_, errs := startAndReadPID(t, process(t, f.env, "run", "waits", "--", "sh", "-c", "sleep 100 & echo $!"))
+	require.Eventually(t, func() bool { return strings.Contains(errs(), "setsid") }, 2*waitFor, tick)
+	_, advice, _ := strings.Cut(errs(), "start it with ")
+
+	file, printed := streamFile(t)
+	daemon := script(t, "echo $$ >"+file.Name()+"; exec sleep 100")
+	cmd := process(t, f.env, "run", "--max-hold", "10s", "job", "--", script(t, "exec > >(tee /dev/null) 2>&1\n"+strings.Replace(advice, "PROGRAM", daemon, 1)))
+	require.NoError(t, cmd.Run())
+
+	var pid int
+	require.Eventually(t, func() bool {
+		_, err := fmt.Sscanln(printed(), &pid)
+		return err == nil
+	}, waitFor, tick)
+	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL), "the daemon runs on")
+}
+
 func TestRun_SaysOnceThatALostLeaseHasStoppedTheJob(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
