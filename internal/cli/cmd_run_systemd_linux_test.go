@@ -8,8 +8,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
+
+// Go moves a starter off the first thread only now and then, and only then does it lose its parent-death signal. Here
+// that always happens, since init occupies the first thread.
+func init() {
+	if len(os.Args) > 1 && os.Args[1] == "--starter" {
+		done := make(chan bool)
+		go func() { done <- supervise.Watchdog(os.Args[1:]) }()
+		<-done
+		os.Exit(0)
+	}
+}
 
 // asMainProcess returns a program that becomes redlock, with the variables that systemd gives a unit with one socket.
 func asMainProcess(t *testing.T) string {
