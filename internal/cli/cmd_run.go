@@ -126,7 +126,7 @@ func (c *runCmd) check(a *app) error {
 
 // Run is called by kong to execute the command.
 func (c *runCmd) Run(a *app) error {
-	if err := c.check(a); err != nil {
+	if err := cmp.Or(c.checkPeriod(a), c.check(a)); err != nil {
 		return err
 	}
 

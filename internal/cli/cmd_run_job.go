@@ -30,11 +30,7 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	mayInheritRerun := a.isNested() && !a.given["rerun"]
 	hasOwnRerun := c.Rerun && !mayInheritRerun
 
-	hasPeriod := a.given["once-per"] || a.env[config.Name("once-per")] != ""
-
 	switch {
-	case hasPeriod && c.OncePer == 0:
-		return &usageError{a.source("once-per") + " is 0, so every host would run the command; give a period, or leave it out"}
 	case hasOwnRerun && c.OncePer == 0 && !scheduled:
 		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
@@ -54,6 +50,15 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	c.schedule, err = crontab.Parse(c.Schedule, zone)
 	if err != nil {
 		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, err)}
+	}
+	return nil
+}
+
+// checkPeriod rejects a period that is given as 0. It is not part of checkJob, since elect ignores the variable.
+func (c *runCmd) checkPeriod(a *app) error {
+	isGiven := a.given["once-per"] || a.env[config.Name("once-per")] != ""
+	if isGiven && c.OncePer == 0 {
+		return &usageError{a.source("once-per") + " is 0, so every host would run the command; give a period, or leave it out"}
 	}
 	return nil
 }
