@@ -20,7 +20,7 @@ import (
 
 // Two hosts start a job once in each period, each a little late. No run is lost, and none follows the last too soon.
 func TestWithOncePer_LosesNoRunOfItsInterval(t *testing.T) {
-	count := testmain.Share(t, 3000)
+	count := slices.Max(testmain.FirstOrAll(t, 60, 3000))
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		const period, answerTime = 2 * time.Second, 3300 * time.Microsecond
 		w.mems[0].Delay(answerTime)
