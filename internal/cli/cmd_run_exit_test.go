@@ -149,7 +149,7 @@ func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
-	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; (sleep 1; kill -CONT %[1]d %[2]d) >/dev/null 2>&1 &", f.servers[0].PID(), f.servers[1].PID())
+	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; setsid -f sh -c 'sleep 1; kill -CONT %[1]d %[2]d' >/dev/null 2>&1", f.servers[0].PID(), f.servers[1].PID())
 
 	r := signalUntilExit(t, f, syscall.SIGHUP, "run --once-per=1h --quorum-wait=1h --node-timeout=5s", stall)
 	require.Equal(t, exitOK, r.code, r.err)

@@ -83,7 +83,7 @@ var handOvers = map[string]func(*double) []redlock.Node{
 	"endpoint":        func(d *double) []redlock.Node { return []redlock.Node{redlock.Endpoint(d.asServer().Simple())} },
 	"cluster client":  func(d *double) []redlock.Node { return redlock.Universal(d.client(d.asCluster())) },
 	"cluster options": func(d *double) []redlock.Node { return redlock.UniversalOptions(d.asCluster()) },
-	"cluster URL":     func(d *double) []redlock.Node { return d.parse("redis+cluster", portOf(d.addr)) },
+	"cluster URL":     func(d *double) []redlock.Node { return d.parse("redis+cluster", d.addr) },
 	"cluster listed twice": func(d *double) []redlock.Node {
 		return redlock.Cluster(&redis.ClusterOptions{Addrs: []string{portOf(d.addr), portOf(d.addr)}, Password: d.password}, 1)
 	},

@@ -331,7 +331,7 @@ func TestSentinelWithoutMinReplicasLogsWhenThatIsSafe(t *testing.T) {
 }
 
 // TestSentinelWithoutMinReplicas: Check warns of a group that would go on granting
-// on both sides of a cut, and says what to do; done, it is content.
+// on both sides of a cut, and says what to do; done, it misses only a second replica.
 func TestSentinelWithoutMinReplicas(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -356,7 +356,10 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 	defer admin.Close()
 	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-max-lag", "10").Err())
-	require.Empty(t, about())
+	found = about()
+	require.Len(t, found, 1, "%+v", found)
+	require.Contains(t, found[0].What, "no replica to spare")
+
 	g.Replicas[0].Kill()
 	require.Eventually(t, func() bool {
 		found := about()

@@ -16,7 +16,7 @@ var recordScript = scripts.Load("record")
 type RecordKeys struct {
 	Lock, Marker string
 
-	// These are "" unless the lock is a job's.
+	// These are "" unless the lock is a job's. Without an Index, the records have a TTL.
 	History, MarkerCopy, Index string
 }
 
@@ -61,7 +61,10 @@ func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call 
 	// With Checked, the answer of a node that may not vote has an error beside its records.
 	e := backend.Evaluation{Script: recordScript, Keys: []string{k.Lock, k.Marker}, Checked: true, Outcome: recordOutcome}
 	if k.History != "" {
-		e.Keys = append(e.Keys, k.History, k.MarkerCopy, k.Index)
+		e.Keys = append(e.Keys, k.History)
+	}
+	if k.Index != "" {
+		e.Keys = append(e.Keys, k.MarkerCopy, k.Index)
 	}
 	if w != nil {
 		e.Args = append([]string{token, w.Marker, backend.Millis(w.MarkerTTL), w.History, backend.Millis(w.HistoryTTL)}, w.Seen...)

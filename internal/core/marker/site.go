@@ -30,6 +30,9 @@ type site struct {
 // newSite returns the site of a lock's records of the kind markerPrefix.
 func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
 	keys := KeysOf(set.Prefix, name, markerPrefix)
+	if set.Deployment.IsTestMode() {
+		keys.Index = "" // miniredis lets time pass by shortening TTLs, so a lasting key would never end
+	}
 	return site{set: set, name: name, keys: keys, read: keys.Call(set.RoutingKey(name, bucket), "", nil)}
 }
 

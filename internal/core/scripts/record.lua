@@ -2,7 +2,7 @@
 -- history. With arguments, also replace both, but only if the caller holds the lock and has seen the current values. So
 -- a late holder changes nothing.
 -- Only an undo, whose token follows 'undo ', may come after its lock has gone, if the values still name that token.
--- KEYS: lock, marker [, history, the marker's copy, index]; the history and the copy are lasting keys (lasting.lua)
+-- KEYS: lock, marker [, history [, the marker's copy, index]]; with an index, history and copy are lasting (lasting.lua)
 -- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = delete), its ttl ms, new history
 --       ('' = unchanged), its ttl ms, then every marker and history stamp (first word) that was seen
 -- reply: {1 written, 0 only read or not the holder, 2 a current value was not seen; TIME µs; then the values before the

@@ -1,7 +1,7 @@
 -- The lasting keys of jobs. Under a volatile-* policy a server evicts any key that has a TTL, so these have none. A
 -- sorted set, the index, has the end of each in ms of this server's TIME, and every call for a job clears some that
 -- have ended. They are not in KEYS, but share the index's hash tag.
--- reads: index, or nil for a record that is no job's; now, in ms
+-- reads: index, or nil if the records are to have a TTL; now, in ms
 
 -- Clear the keys that have ended. The limit is on how long one call blocks the server; a run adds at most two.
 local function sweep()
