@@ -75,7 +75,7 @@ func TestALongLockIsReleasedWhenItsServersAreBack(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
-	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; (sleep 3; kill -CONT %[1]d %[2]d) >/dev/null 2>&1 &", f.servers[0].PID(), f.servers[1].PID())
+	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; setsid -f sh -c 'sleep 3; kill -CONT %[1]d %[2]d' >/dev/null 2>&1", f.servers[0].PID(), f.servers[1].PID())
 	r := f.exits(t, exitOK, "run", "--ttl", "30m", "job", "--", script(t, stall))
 	require.NotContains(t, r.err, "could not be released")
 	require.NotContains(t, r.err, "stays locked")
