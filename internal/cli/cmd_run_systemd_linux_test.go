@@ -36,17 +36,17 @@ func TestMainProcess_TheCommandGetsItsVariablesAndDescriptors(t *testing.T) {
 
 	// The file has no #! line. It prints its own PID as "me".
 	program := filepath.Join(t.TempDir(), "program")
-	testmain.WriteProgram(t, program, `for pid in $LISTEN_PID $SYSTEMD_EXEC_PID $WATCHDOG_PID; do [ $pid = $$ ] && pid=me; printf '%s ' $pid >&3; done
+	testmain.WriteProgram(t, program, `for pid in $LISTEN_PID $SYSTEMD_EXEC_PID $WATCHDOG_PID; do [ $pid = $$ ] && pid=me; printf '%s,' $pid >&3; done
 echo "$LISTEN_FDS ${LISTEN_PIDFDID-unset} $1" >&3`)
 
 	for name, c := range map[string]struct {
 		args, env []string
 		want      string
 	}{
-		"run":               {[]string{"run", "a"}, nil, "me me me 1 unset a b\n"},
-		"elect":             {[]string{"elect", "b"}, nil, "me me me 1 unset a b\n"},
-		"nested":            {[]string{"elect", "c", "--", os.Args[0], "run", "d"}, nil, "me me me 1 unset a b\n"},
-		"meant for another": {[]string{"run", "e"}, []string{"WATCHDOG_PID=0"}, "me me 0 1 unset a b\n"},
+		"run":               {[]string{"run", "a"}, nil, "me,me,me,1 unset a b\n"},
+		"elect":             {[]string{"elect", "b"}, nil, "me,me,me,1 unset a b\n"},
+		"nested":            {[]string{"elect", "c", "--", os.Args[0], "run", "d"}, nil, "me,me,me,1 unset a b\n"},
+		"meant for another": {[]string{"run", "e"}, []string{"WATCHDOG_PID=0"}, "me,me,0,1 unset a b\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file, text := streamFile(t)

@@ -261,9 +261,11 @@ func (a *app) printSnapshot(snap snapshot) error {
 	}
 
 	// The names come last, since a very long line is shortened.
+	var names strings.Builder
 	for _, s := range snap.locks[:min(len(snap.locks), maxLocksInLine)] {
-		line += fmt.Sprintf(" lock=%q", s.Name)
+		fmt.Fprintf(&names, " lock=%q", s.Name)
 	}
+	line += names.String()
 	if more := len(snap.locks) - maxLocksInLine; more > 0 {
 		line += fmt.Sprintf(" more_locks=%d", more)
 	}

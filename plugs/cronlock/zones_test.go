@@ -73,7 +73,7 @@ func compareWithCron(t *testing.T, location *time.Location) {
 		}
 	}
 
-	all := append(hosts, reference)
+	all := append([]*cron.Cron{reference}, hosts...)
 	for _, c := range all {
 		c.Start()
 	}

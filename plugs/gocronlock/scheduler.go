@@ -184,7 +184,7 @@ func (l *Locker) watch(job string, task reflect.Value) any {
 // firstError returns the result of a task as gocron reads it.
 func firstError(results []reflect.Value) error {
 	for _, result := range results {
-		if err, ok := result.Interface().(error); ok {
+		if err, ok := reflect.TypeAssert[error](result); ok {
 			return err
 		}
 	}

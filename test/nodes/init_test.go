@@ -191,12 +191,14 @@ func TestInit_WaitsOnEachKindOfNode_OnRedis(t *testing.T) {
 
 		all.Go(func() {
 			took, err := timeInit(t, first)
-			assert.NoError(t, errors.Join(err, first.Close()), scheme)
-			assert.Greater(t, took, 5*time.Second, scheme)
+			err = errors.Join(err, first.Close())
+			inTestMode := leaked.Init(t.Context())
+			_, lockErr := next.TryAcquire(t.Context(), "x")
 
-			assert.ErrorIs(t, leaked.Init(t.Context()), redlock.ErrSealed, scheme)
-			_, err = next.TryAcquire(t.Context(), "x")
-			assert.NoError(t, err, scheme)
+			if assert.NoError(t, errors.Join(err, lockErr), scheme) {
+				assert.Greater(t, took, 5*time.Second, scheme)
+				assert.ErrorIs(t, inTestMode, redlock.ErrSealed, scheme)
+			}
 		})
 	}
 	all.Wait()
