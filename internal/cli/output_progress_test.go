@@ -66,12 +66,13 @@ func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
 	admin, addr := usedServer(t, keys, 2*time.Millisecond)
 	env := []string{"REDLOCK_NODES=" + addr}
 	require.Equal(t, 0, call(t, env, "init", "--prefix", "lock:x:", "--force").code)
+	require.Contains(t, call(t, env, "init", "--force").err, "no seal for the prefix") // that search has a time limit
 
 	for _, c := range []struct {
 		line, says string
 		walks      int
 	}{
-		{"init --force", "sealed", 0},
+		{"init", "nothing to do", 0},
 		{"check --scan-for 0s", `also sealed for the prefix "lock:x:"`, 1},
 		{"run backup --once-per 1h -- echo ran", "ran", 0},
 		{"ls --jobs", "backup", 1},
