@@ -14,7 +14,7 @@ import (
 
 // Go moves a starter off the first thread only now and then, and only then does it lose its parent-death signal. Here
 // that always happens, since init occupies the first thread.
-func init() {
+func init() { //nolint:gochecknoinits // see above
 	if len(os.Args) > 1 && os.Args[1] == "--starter" {
 		done := make(chan bool)
 		go func() { done <- supervise.Watchdog(os.Args[1:]) }()
