@@ -59,7 +59,8 @@ func scenarioRestsThroughMove(t *testing.T) (violation string) {
 // scenarioRestsThroughMigration: the server also gains and loses its replica while the client is idle. After the longer
 // rest, the connection check that shows this shares a batch with the acquire.
 func scenarioRestsThroughMigration(t *testing.T) (violation string) {
-	for _, rest := range []time.Duration{0, time.Hour} {
+	// The client's background calls have jitter, and one may notice the move first. So the move comes at several phases.
+	for _, rest := range []time.Duration{0, 20 * time.Second, time.Minute, 10 * time.Minute, time.Hour, time.Hour + 20*time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			p := locktest.NewAddress(t)
 			warmAndRest(t, p.A)
@@ -183,6 +184,7 @@ func scenarioRenewalOnBystander(t *testing.T) (violation string) {
 		p.Old.Reset()
 		time.Sleep(trust.ConfirmationTTL + 200*time.Millisecond)
 		require.Error(t, held.Extend(t.Context(), locktest.DefaultTTL))
+		synctest.Wait() // the probe that this has begun would otherwise find the copy accepting writes
 
 		p.Heir.MinReplicas(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
