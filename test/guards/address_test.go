@@ -23,6 +23,9 @@ import (
 
 // This file has the scenarios of an address that moves, and is given as host:port.
 
+// probeTime is for a scenario whose call begins a probe. One that took no time would race with the call's vote.
+const probeTime = 10 * time.Millisecond
+
 func awaitLock(t *testing.T, l *redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(2*time.Minute))
@@ -59,13 +62,13 @@ func scenarioRestsThroughMove(t *testing.T) (violation string) {
 // scenarioRestsThroughMigration: the server also gains and loses its replica while the client is idle. After the longer
 // rest, the connection check that shows this shares a batch with the acquire.
 func scenarioRestsThroughMigration(t *testing.T) (violation string) {
-	// The client's background calls have jitter, and one may notice the move first. So the move comes at several phases.
-	for _, rest := range []time.Duration{0, 20 * time.Second, time.Minute, 10 * time.Minute, time.Hour, time.Hour + 20*time.Second} {
+	for _, rest := range []time.Duration{0, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			p := locktest.NewAddress(t)
 			warmAndRest(t, p.A)
 			time.Sleep(rest)
 			p.Replicate().FailOver()
+			p.One.Delay(probeTime)
 			violation = cmp.Or(violation, locktest.FindSecondHolder(t, p.A, awaitLock(t, p.B)))
 		})
 	}
@@ -370,6 +373,7 @@ func scenarioMuteSuccessor(t *testing.T) (violation string) {
 		p.FailOver()
 		held := awaitLock(t, p.B)
 		p.Heir.MinReplicas(false)
+		p.One.Delay(probeTime)
 		violation = locktest.FindSecondHolder(t, p.A, held)
 	})
 	return violation

@@ -66,6 +66,7 @@ func scenarioLedBack(t *testing.T) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := locktest.NewPromotion(t)
 		locktest.TimeToAcquire(t, p.A, "warm")
+		synctest.Wait() // a probe that outlasted the reset below would give A a way to make the old seal stale
 
 		p.Promote()
 		p.One.Lead(p.Heir)
@@ -77,6 +78,7 @@ func scenarioLedBack(t *testing.T) (violation string) {
 
 		p.One.Lead(p.Old)
 		p.Heir.Reset()
+		synctest.Wait() // or the acquire may be lost with the connection
 		second, err := p.A.TryAcquire(t.Context(), "x")
 		if err == nil {
 			if held.Err() == nil {
