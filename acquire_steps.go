@@ -36,8 +36,8 @@ func (r *request) prepareJob(ctx context.Context) (limit tickLimits, err error) 
 
 	opts := &r.opts
 	want := marker.Want{Period: opts.period, Tick: opts.tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label}
-	if opts.scheduled != nil && !opts.scheduled.Due.IsZero() {
-		want.Queued = max(0, clock.Bound(time.Since(opts.scheduled.Due)))
+	if opts.due != nil && !opts.due.IsZero() {
+		want.Queued = max(0, clock.Bound(time.Since(*opts.due)))
 	}
 	if want.Tick.IsZero() && opts.schedule != nil {
 		now := r.l.settings.clock.Now()

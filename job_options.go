@@ -19,10 +19,10 @@ import (
 // period after the last run began gets a *[DoneError], even if that run has finished. The lock still keeps two runs from
 // overlapping, under its usual assumptions.
 //
-// Give the interval between the job's starts, such as 24 hours for a daily job. A start that is early by less than a tenth
-// of the period and a minute waits for the period's end, and then runs. So does one that is early because the last run
-// had to wait, by at most half the period. The call's context, and its wait for a holder or [WithQuorumWait], must allow
-// that; [Locker.TryAcquire] never waits for it.
+// Give the interval between the job's starts, such as 24 hours for a daily job. A start that is slightly early waits for
+// the period's end, and then runs. That is less than a minute early, or a tenth of the period if that is shorter. A start
+// also waits if it is early because the last run had to wait, by at most half the period. The call's context, and its wait
+// for a holder or [WithQuorumWait], must allow that; [Locker.TryAcquire] never waits for it.
 //
 // For a job that follows a calendar, [WithSchedule] and [WithTick] are better: a period counts from the last run, so a
 // run off schedule can cancel the next one, and so can a day that daylight saving shortens. [DoneError.OffSchedule] reports
@@ -183,7 +183,7 @@ func (e *DoneError) Error() string {
 	switch {
 	case !e.OffSchedule:
 	case e.refusal.IsEarly:
-		b.WriteString("; if a run was due now, it is dropped: let the start wait that long, with " + diag.ForReader("a longer WithQuorumWait, and not in TryAcquire", "a longer --wait"))
+		b.WriteString("; if a run was due now, it is dropped: let the start wait that long, with " + diag.ForReader("Acquire or Do, and a context and a WithQuorumWait that last until then", "a longer --wait"))
 	default:
 		b.WriteString("; if a run was due now, it is dropped: give the job its schedule with " + diag.ForReader("WithSchedule", "--schedule"))
 	}

@@ -130,6 +130,7 @@ type waitOptions struct {
 	holderWait holderWait // if it is set, wait is Forever
 	quorumWait time.Duration
 	scheduled  *marker.Scheduled // set only by the integrations for schedulers
+	due        *time.Time        // when such a scheduler was to start the job, if it knows
 }
 
 // jobOptions determine how often a job may run.

@@ -10,11 +10,7 @@ func (f lockOption) MakesJob(l *Locker) bool {
 	return s.isJob()
 }
 
-// DueAt returns the option that says when a scheduler was to start its job. It follows the option of Scheduled.
+// DueAt returns the option that says when a scheduler was to start its job.
 func (lockOption) DueAt(due time.Time) LockOption {
-	return lockOption(func(s *lockSettings) {
-		terms := *s.scheduled
-		terms.Due = due
-		s.scheduled = &terms
-	})
+	return lockOption(func(s *lockSettings) { s.due = &due })
 }

@@ -444,5 +444,4 @@ func (j *Job) Reset(ctx context.Context, token string) (cleared Cleared, err err
 type Scheduled struct {
 	QuorumWait time.Duration // for how long a job with run records waits for a quorum, unless it has an option of its own
 	Advice     string        // is added to the error of such a wait that has run out; may be empty
-	Due        time.Time     // when the scheduler was to start the job; zero if unknown
 }

@@ -36,8 +36,8 @@ func ScheduledWithAdvice(opts []redlock.LockOption, advice string) []redlock.Loc
 	return append(slices.Clone(opts), noWait.Scheduled(marker.Scheduled{QuorumWait: quorumWait, Advice: advice}))
 }
 
-// WithDue returns opts, which come from [Scheduled], and the option for a run that was due at due. The time that it has
-// spent in the scheduler's queue then costs no later run.
+// WithDue returns opts and the option for a run that was due at due. The time that it has spent in the scheduler's
+// queue then costs no later run.
 func WithDue(opts []redlock.LockOption, due time.Time) []redlock.LockOption {
 	option := redlock.WithWait(0).(interface {
 		DueAt(due time.Time) redlock.LockOption
