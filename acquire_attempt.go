@@ -191,7 +191,7 @@ func (a *attempt) adopt(ctx context.Context) error {
 
 	a.startScheduling()
 	if err := a.lengthenUnreported(ctx); err != nil {
-		a.abandon() // stops the renewals, and leaves the keys
+		a.recordLeak() // nobody gets the lease: this stops its refreshes, and leaves the keys
 		return err
 	}
 	return nil

@@ -15,9 +15,6 @@ import (
 // stop. Its cause ([context.Cause]) is [ErrReleased], a *[LostError] or [ErrShutdown]. It carries the values of the
 // context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], even if the network
 // fails.
-//
-// The context keeps the Lease reachable. While a derived context has not been cancelled, or a function registered with
-// [context.AfterFunc] has not been stopped, the lease is renewed even if the program has no other reference to it.
 func (le *Lease) Context() context.Context {
 	le.mu.Lock()
 	defer le.mu.Unlock()

@@ -55,7 +55,7 @@ type leaseDriver struct {
 	neededBy        time.Duration           // monotonic: by when the last round needed its answers (recordRenewal)
 	renew           bool
 	result          protocol.ReleaseOutcome
-	abandoned       bool // the Lease has become unreachable
+	abandoned       bool // every open Lease has become unreachable (lease_leak.go)
 	extendedPastTTL bool // Extend may have made the keys longer than both the TTL and the max TTL
 	scheduled       bool // the lease has been added to the scheduler
 	releaseReported bool // a Release has been reported to the hooks

@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -31,7 +30,6 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 		isRetry = true
 		return h.driver.extend(ctx, clock.CeilMillis(ttl), h.gen)
 	})
-	runtime.KeepAlive(h)
 	return h.explainReleased(h.advise(err, deadline))
 }
 

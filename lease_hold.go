@@ -10,9 +10,6 @@ import (
 // This file connects a Lease to its leaseDriver, apart from nesting (lease_reentry.go). A driver may serve several Leases:
 // one after another through hand-overs, and nested ones at once. So the methods check that their Lease is still the
 // current holder. They take the driver's mutex themselves, unless their comment says that it must be held.
-//
-// The calls of runtime.KeepAlive keep the garbage collector from abandoning a lease in the middle of a method; see
-// open.
 
 // hold is one Lease's share of a token. It is a part of the Lease, so the driver must never refer to it.
 type hold struct {
@@ -23,7 +20,7 @@ type hold struct {
 	handle     *handle         // nil unless the lease is nested
 	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by driver.mu
 	quorumWait time.Duration   // the WithQuorumWait of this holder's call; 0 until the Lease is admitted
-	cleanup    runtime.Cleanup // abandons the lease if the Lease becomes unreachable
+	cleanup    runtime.Cleanup // reports the Lease as leaked if it becomes unreachable (lease_leak.go)
 }
 
 // These values never change once the lease is won, so they need no mutex.
@@ -43,9 +40,7 @@ func (h *hold) open(ld *leaseDriver) {
 	h.fence = Fence(ld.state.FencingToken())
 	ld.mu.Unlock()
 
-	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
-	// because the driver has no reference to the Lease.
-	h.cleanup = runtime.AddCleanup(h, (*leaseDriver).abandon, ld)
+	h.cleanup = runtime.AddCleanup(h, (*leaseDriver).recordLeak, ld)
 }
 
 // until implements Lease.Until.
@@ -65,16 +60,14 @@ func (h *hold) err() error {
 		return ErrReleased
 	}
 
-	err := h.driver.check(h.gen)
-	runtime.KeepAlive(h)
-	return h.explainReleased(err)
+	return h.explainReleased(h.driver.check(h.gen))
 }
 
 // release implements Lease.Release. It waits for a quorum until the deadline, if that is not zero.
 func (h *hold) release(ctx context.Context, deadline time.Time) error {
 	err := h.advise(h.driver.release(ctx, h, deadline), deadline)
 	h.cleanup.Stop()
-	runtime.KeepAlive(h)
+	runtime.KeepAlive(h) // or Stop might come too late, and the leak be charged to the next holder
 	return h.explainReleased(err)
 }
 

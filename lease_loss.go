@@ -106,42 +106,6 @@ func (ld *leaseDriver) checkLocked(gen uint32) (fx effects, err error) {
 	return fx, ErrReleased
 }
 
-// abandon stops renewing a lease whose Lease has become unreachable, and so can never be released.
-func (ld *leaseDriver) abandon() {
-	ld.mu.Lock()
-	if ld.handles.openCount() > 1 { // nested leases keep it alive
-		ld.handles.firstClosed = true
-		ld.mu.Unlock()
-		return
-	}
-
-	// A goroutine that waits on the Done channel of a Context does not keep the Lease reachable. If a mutex of package
-	// redsync were forgotten below, nothing would tell that goroutine of the expiry (P6).
-	held := ld.state.Phase == protocol.Held
-	if held && ld.opts.byValue != nil && ld.cancel != nil {
-		ld.mu.Unlock()
-		return
-	}
-
-	ld.renew = false
-	ld.abandoned = true
-	hasKeys := held || ld.state.AwaitsRelease()
-	// A mutex of package redsync is meant to stay until it expires, so it is forgotten without a warning.
-	if hasKeys && ld.opts.byValue != nil {
-		if held {
-			ld.state.End(protocol.LeftToExpire)
-		}
-		ld.l.sched.Drop(&ld.due)
-		held = false
-	}
-	ld.mu.Unlock()
-
-	if held {
-		ld.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
-			"name", ld.state.Name)
-	}
-}
-
 // scheduleEnded plans the next visit to a lease that has ended. That is within the max TTL, since the Lease may be
 // abandoned meanwhile. ld.mu must be held.
 func (ld *leaseDriver) scheduleEnded(now clock.Moment) {

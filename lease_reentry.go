@@ -16,8 +16,7 @@ import (
 // handle links a nested Lease to the driver of its token. The driver refers to the handle and never to the Lease;
 // otherwise the Lease could not become unreachable, and its cleanup would never run.
 type handle struct {
-	driver *leaseDriver
-	closed bool // the Lease was released or became unreachable; guarded by driver.mu
+	closed bool // the Lease was released; guarded by the driver's mutex
 	cancel context.CancelCauseFunc
 
 	// duringShutdown is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder
@@ -31,6 +30,7 @@ type handle struct {
 // handles tracks the Leases that share a driver: the first one, which was acquired, and the nested ones.
 type handles struct {
 	firstClosed bool      // the first Lease was closed while nested ones remained
+	leaked      int32     // how many of the open Leases have become unreachable
 	nested      []*handle // the handles of the nested Leases that are still open
 }
 
@@ -73,24 +73,9 @@ func (ld *leaseDriver) closeHandle(h *hold) bool {
 	if cancel != nil {
 		cancel(ErrReleased)
 	}
+
+	ld.abandonIfLeaked() // h may have been the last Lease that the program could release
 	return true
-}
-
-// abandon closes the handle of a nested Lease that has become unreachable. If it was the last open one, the lease
-// itself is abandoned.
-func (g *handle) abandon() {
-	ld := g.driver
-	ld.mu.Lock()
-	last := ld.handles.openCount() <= 1
-	if !last {
-		g.closed = true
-		ld.handles.drop(g)
-	}
-	ld.mu.Unlock()
-
-	if last {
-		ld.abandon()
-	}
 }
 
 // limits returns the current holder's limits, and whether the token has a crash marker.
@@ -131,13 +116,13 @@ func (h *hold) nestIn(outer *hold, readLocks []string, optionErr error) (nested 
 		return false, optionErr
 	}
 
-	g := &handle{driver: ld, duringShutdown: ld.l.shutDown.Load(), readLocks: readLocks}
+	g := &handle{duringShutdown: ld.l.shutDown.Load(), readLocks: readLocks}
 	ld.handles.nested = append(ld.handles.nested, g)
 	h.driver = ld
 	h.gen = outer.gen
 	h.handle = g
 	h.fence = outer.fence
-	h.cleanup = runtime.AddCleanup(h, (*handle).abandon, g)
+	h.cleanup = runtime.AddCleanup(h, (*leaseDriver).recordLeak, ld)
 	return true, nil
 }
 

@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -97,7 +96,6 @@ func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err
 		ld.l.sched.Drop(&ld.due)
 		ld.wakeExtenders()
 	})
-	runtime.KeepAlive(h)
 	return t, event, err
 }
 

@@ -20,7 +20,7 @@ func (h *hold) wanted() <-chan struct{} {
 
 	if ld.wanted == nil {
 		ld.wanted = make(chan struct{})
-		gen := h.gen // the goroutine must not keep h reachable, or a leaked Lease would be renewed forever
+		gen := h.gen // the goroutine must not keep h reachable, or a leaked Lease would go unnoticed
 		go func() { ld.pollWanted(gen) }()
 	}
 	return ld.wanted

@@ -31,14 +31,15 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //  3. Shutdown waits until every lease is released or lost, and for the Released hooks of those releases. Do releases
 //     when its function returns; a caller of Acquire must call [Lease.Release]. A holder that is past its max hold
 //     ([WithMaxHold]) still has its keys, so Shutdown waits for its release too, until [Lease.Until]. With a TTL above
-//     the max TTL it waits until the keys expire, and also for a lease that was lost in an outage.
+//     the max TTL it waits until the keys expire, and also for a lease that was lost in an outage. It does not wait for a
+//     renewed lease that the garbage collector has found leaked, which nobody can release.
 //  4. If a lock with a TTL above the max TTL was released in an outage or a failover, and its keys could still block it,
 //     Shutdown waits for their deletes, for at most the max TTL. It logs the locks that stay blocked, which is no error.
 //  5. Shutdown calls [Locker.Close], whose wait for withdrawals ends with ctx, and within the same max TTL.
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
-// held. Their keys are left to expire, since their holders may still be working. Pass a context with a deadline, not
-// the one that the termination signal has already cancelled.
+// held; it names leaked ones in any case. Their keys are left to expire, since their holders may still be working. Pass
+// a context with a deadline, not the one that the termination signal has already cancelled.
 //
 // Shutdown may be called more than once, and concurrently with Close; each call reports the locks that were held when
 // the Locker closed. A holder or a hook must call Shutdown in a new goroutine, or it would wait for itself.
@@ -118,7 +119,7 @@ func listNames(names []string) string {
 	return list
 }
 
-// ShutdownError reports that locks were still held when the context of [Locker.Shutdown] ended, or [Locker.Close] was called.
+// ShutdownError reports that locks were still held when [Locker.Shutdown] stopped waiting, or [Locker.Close] was called.
 type ShutdownError struct {
 	Held []string // the names of those locks, sorted
 	Err  error    // the context's error, or else ErrClosed

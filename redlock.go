@@ -34,8 +34,8 @@ import (
 // call, not the lease, which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The
 // lease's Context carries the values of ctx.
 //
-// Keep a reference to the Lease. An unreachable Lease is not renewed after the next garbage collection, and expires
-// with its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
+// A Lease that the program drops is still renewed, and the Locker logs it as a leak. For a lock that lasts as long as the
+// process, use [Locker.Do] or package election, which also stop the work if the lock is lost.
 //
 // Processes acquire the lock in the order of their arrival. The callers of one Locker share one entry in the lock's
 // queue on the nodes. A release reserves the lock for the first entry and wakes that process. A poll every 667 ms

@@ -148,9 +148,7 @@ func playRun(t *testing.T, p *play) {
 
 // hold returns another process's lease. Unlike world.hold it needs no more than a quorum.
 func (p *play) hold(name string, opts ...redlock.LockOption) *redlock.Lease {
-	lease := acquire(p.t, p.locker(), name, opts...)
-	p.t.Cleanup(func() { _ = lease.Err() }) // keeps the lease from being abandoned
-	return lease
+	return acquire(p.t, p.locker(), name, opts...)
 }
 
 // holdOnBareQuorum is hold for a lease whose keys are on no more nodes than it needs, and stay so.

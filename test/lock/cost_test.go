@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -225,8 +224,7 @@ func TestCost_OfARefusedReaderIsFlat(t *testing.T) {
 		inWorld(t, setup{}, func(t *testing.T, w *world) {
 			reading, writing := w.locker(), w.locker()
 			for range readers {
-				lease := acquireShared(t, reading, "x")
-				defer runtime.KeepAlive(lease)
+				acquireShared(t, reading, "x")
 			}
 
 			ctx, cancel := context.WithCancel(t.Context())

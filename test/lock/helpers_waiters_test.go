@@ -123,7 +123,6 @@ func (w *world) fill(l *redlock.Locker, n int, opts ...redlock.LockOption) []*re
 		})
 	}
 	wg.Wait()
-	w.t.Cleanup(func() { _ = l.Close(); clear(held) }) // a lease that is forgotten is not renewed
 	return held
 }
 

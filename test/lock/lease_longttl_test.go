@@ -403,11 +403,11 @@ func TestLongTTL_PassesThroughATicket(t *testing.T) {
 	})
 }
 
-func TestLongTTL_LeavesAnUnreachableLeaseToItsTTL(t *testing.T) {
+func TestLongTTL_LeavesAnUnreachableLeaseWithoutRenewalToItsTTL(t *testing.T) {
 	w := newWorld(t, setup{maxTTL: 500 * time.Millisecond})
 	var lost atomic.Bool
 	l := w.connected(redlock.WithNodeTimeout(time.Second), redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost.Store(true) }}))
-	_, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+	_, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 	require.NoError(t, err)
 
 	require.Eventually(t, func() bool {

@@ -3,7 +3,6 @@ package lock_test
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -264,21 +263,6 @@ func TestWithReentry_HandsOverWithTheLastRelease(t *testing.T) {
 		}
 		require.NoError(t, next.Err())
 		require.NoError(t, next.Release(t.Context()))
-	})
-}
-
-func TestWithReentry_FreesTheLockOfAForgottenLease(t *testing.T) {
-	inWorld(t, setup{}, func(t *testing.T, w *world) {
-		a := w.locker()
-		outer := acquire(t, a, "x")
-		func() { nested(t, a, outer) }()
-		for range 5 {
-			runtime.GC()
-			synctest.Wait()
-		}
-		require.NoError(t, outer.Release(t.Context()))
-		time.Sleep(20 * time.Second)
-		w.gone("lock:x")
 	})
 }
 

@@ -367,12 +367,10 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 		}))
 
 		w.mems.Delay(time.Millisecond) // far enough away for eight pipelines
-		held := make([]*redlock.Lease, leases)
-		for i := range held {
+		for i := range leases {
 			w.callers.Go(func() {
-				lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
+				_, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
 				assert.NoError(t, err)
-				held[i] = lease
 			})
 		}
 		w.callers.Wait()
@@ -383,7 +381,6 @@ func TestRenewal_KeepsThousandsOfLeasesThatAreDueTogether(t *testing.T) {
 		require.Zero(t, lost.Load())
 		require.Zero(t, failed.Load())
 		require.Greater(t, renewed.Load(), int32(2*leases))
-		runtime.KeepAlive(held)
 	})
 }
 

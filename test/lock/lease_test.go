@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,38 +31,6 @@ func TestP04_Lease_OutlivesTheContextOfAcquire(t *testing.T) {
 		require.NoError(t, lease.Context().Err())
 		require.Equal(t, "kept", lease.Context().Value(key{}))
 		require.NoError(t, lease.Release(ctx), "a release under a cancelled context works")
-	})
-}
-
-func TestP04_Lease_ExpiresOnceItIsUnreachable(t *testing.T) {
-	w := newWorld(t, setup{maxTTL: time.Second})
-	acquire(t, w.connected(redlock.WithTTL(300*time.Millisecond)), "x")
-	require.Eventually(t, func() bool {
-		runtime.GC()
-		_, _, ok := w.mems[0].Get("lock:x")
-		return !ok
-	}, 10*time.Second, 50*time.Millisecond, "the lease is still renewed, although nobody can release it")
-}
-
-// The program keeps nothing of its lease but a function that is called at its end.
-func TestP04_Lease_StaysWhileItsEndIsAwaited(t *testing.T) {
-	inWorld(t, setup{}, func(t *testing.T, w *world) {
-		l := w.connected()
-		told := make(chan struct{})
-		func() {
-			lease := acquire(t, l, "x")
-			context.AfterFunc(lease.Context(), func() { close(told) })
-		}()
-
-		for range 5 {
-			runtime.GC()
-			time.Sleep(5 * time.Second)
-		}
-		require.False(t, isClosed(told), "a lease ended on whose end somebody relies")
-
-		synctest.Wait()
-		w.mems.Delete("lock:x")
-		<-told
 	})
 }
 

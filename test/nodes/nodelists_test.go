@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,9 +28,8 @@ import (
 func newHost(t *testing.T, name string, nodes []redlock.Node, opts ...redlock.Option) *locktest.ListHost {
 	t.Helper()
 	h := locktest.NewListHost(t, nodes, opts...)
-	lease, err := h.Acquire(t.Context(), name)
+	_, err := h.Acquire(t.Context(), name)
 	require.NoError(t, err)
-	t.Cleanup(func() { runtime.KeepAlive(lease) }) // one that is forgotten is renewed no more
 	return h
 }
 

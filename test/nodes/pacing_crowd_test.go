@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -51,7 +50,7 @@ func TestCrowd_LatenessAloneOpensNoConnection(t *testing.T) {
 				var isDown atomic.Bool
 				l := newQuiet(t, d.nodes(), redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) { isDown.Store(true) }}))
 				defer l.Close()
-				defer runtime.KeepAlive(holding(t, l))
+				holding(t, l)
 				time.Sleep(locktest.DefaultTTL/3 + 100*time.Millisecond) // until it has counted the others, and has renewed
 
 				before := d.accepted()
@@ -143,7 +142,7 @@ func TestCrowd_ASubscriptionEndsOnlyWithTheConnectionOfItsNode(t *testing.T) {
 				opts := []redlock.Option{redlock.WithMaxTTL(locktest.DefaultTTL), redlock.WithTTL(locktest.DefaultTTL), locktest.NoLog}
 				holder, waiter := locktest.OverGroup(t, g, opts...), locktest.OverGroup(t, g, opts...)
 				require.NoError(t, holder.InitForce(t.Context()))
-				defer runtime.KeepAlive(holding(t, holder, redlock.WithoutRenewal()))
+				holding(t, holder, redlock.WithoutRenewal())
 				locktest.ShowCrowd(waiter, crowdOfClients)
 				go waiter.Acquire(t.Context(), "job")
 				time.Sleep(2 * time.Second)
@@ -173,7 +172,7 @@ func TestCrowd_AWaiterSeldomRepeatsALateSubscription(t *testing.T) {
 		const wait = time.Minute
 		mems := locktest.InitialisedNodes(t, 1)
 		showCrowd(mems[0])
-		defer runtime.KeepAlive(holding(t, locktest.OverMem(t, mems, locktest.NoLog)))
+		holding(t, locktest.OverMem(t, mems, locktest.NoLog))
 
 		server := &lateListener{Dialer: mems[0].Dialer()}
 		_, err := locktest.OverAddress(t, server, locktest.NoLog).Acquire(t.Context(), "job", redlock.WithWait(wait))

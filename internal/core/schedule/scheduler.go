@@ -25,7 +25,9 @@ type Entry[L any] struct {
 	due   time.Duration // when the lease is next due, on the monotonic clock
 	ends  time.Duration // when the lease ends, on the monotonic clock
 	seen  time.Duration // when the lease was last found due, on the monotonic clock; MinInt64 before that
-	slot  int           // the index in the heap plus one; 0 if not in the heap
+	slot  int32         // the index in the heap plus one; 0 if not in the heap
+
+	exempt bool // Emptied does not wait for the entry
 }
 
 // Scheduler tracks all leases of a Locker with one heap, one timer and at most one goroutine, which runs only while a
@@ -35,6 +37,7 @@ type Scheduler[L Lease] struct {
 
 	mu     sync.Mutex
 	queue  dueQueue[L]
+	exempt int           // how many entries of the queue are exempt
 	armed  time.Duration // when the timer fires, on the monotonic clock; MaxInt64 if it is not set
 	stop   func() bool   // stops the timer; nil until it is first set
 	firing bool
@@ -71,14 +74,14 @@ func (q dueQueue[L]) Len() int           { return len(q) }
 func (q dueQueue[L]) Less(i, j int) bool { return q[i].due < q[j].due }
 func (q dueQueue[L]) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].slot = i + 1
-	q[j].slot = j + 1
+	q[i].slot = int32(i + 1)
+	q[j].slot = int32(j + 1)
 }
 
 // Push implements [heap.Interface].
 func (q *dueQueue[L]) Push(x any) {
 	e := x.(*Entry[L])
-	e.slot = len(*q) + 1
+	e.slot = int32(len(*q) + 1)
 	*q = append(*q, e)
 }
 
@@ -117,7 +120,7 @@ func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	if e.slot == 0 {
 		heap.Push(&s.queue, e)
 	} else {
-		heap.Fix(&s.queue, e.slot-1)
+		heap.Fix(&s.queue, int(e.slot-1))
 	}
 	s.arm()
 }
@@ -128,12 +131,28 @@ func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	defer s.mu.Unlock()
 
 	if e.slot != 0 {
-		heap.Remove(&s.queue, e.slot-1)
+		heap.Remove(&s.queue, int(e.slot-1))
+		if e.exempt {
+			e.exempt = false
+			s.exempt--
+		}
 		s.wakeIfEmpty()
 	}
 }
 
-// Emptied returns a channel that is closed once the Scheduler has no leases. Locker.Shutdown waits for that.
+// Exempt tells Emptied not to wait for e, which stays scheduled. Whoever waits already learns of it at the next firing:
+// the caller is a cleanup of the garbage collector, which must not close a channel of a test in virtual time.
+func (s *Scheduler[L]) Exempt(e *Entry[L]) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if e.slot != 0 && !e.exempt {
+		e.exempt = true
+		s.exempt++
+	}
+}
+
+// Emptied returns a channel that is closed once the Scheduler has no leases but exempt ones. Locker.Shutdown waits for that.
 func (s *Scheduler[L]) Emptied() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,9 +167,9 @@ func (s *Scheduler[L]) Emptied() <-chan struct{} {
 	return empty
 }
 
-// wakeIfEmpty closes the channel of Emptied if no lease is left. s.mu must be held.
+// wakeIfEmpty closes the channel of Emptied if only exempt leases are left. s.mu must be held.
 func (s *Scheduler[L]) wakeIfEmpty() {
-	if s.empty != nil && len(s.queue) == 0 {
+	if s.empty != nil && len(s.queue) == s.exempt {
 		close(s.empty)
 		s.empty = nil
 	}
@@ -214,6 +233,7 @@ func (s *Scheduler[L]) Fire() {
 	defer s.mu.Unlock()
 	s.firing = false
 	s.arm()
+	s.wakeIfEmpty() // for Exempt
 	s.idle.Broadcast()
 }
 
@@ -284,6 +304,7 @@ func (s *Scheduler[L]) Close() []*Entry[L] {
 
 	left := s.queue
 	s.queue = nil
+	s.exempt = 0
 	s.wakeIfEmpty()
 	for _, e := range left {
 		e.slot = 0
