@@ -11,7 +11,6 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/redsync/internal/source"
-	"github.com/redlock-go/redlock/redsync/redis"
 )
 
 // This file finds clients whose hooks change keys. redsync's commands pass those hooks and the lock's do not, so old and
@@ -41,12 +40,8 @@ func (r *Redsync) checkKeys(ctx context.Context, k *link, name string) error {
 }
 
 // isWrapped reports whether a pool's client is inside a struct of the program, whose methods may change keys, too.
-func isWrapped(pool redis.Pool) bool {
-	p, ok := pool.(*source.Pool)
-	if !ok {
-		return false
-	}
-	switch p.Client.(type) {
+func isWrapped(pool *source.Pool) bool {
+	switch pool.Client.(type) {
 	case nil, *goredis.Client, *goredis.ClusterClient, *goredis.Ring:
 		return false
 	}
@@ -54,7 +49,7 @@ func isWrapped(pool redis.Pool) bool {
 }
 
 // askForKeys asks the servers, through the program's own clients, under which key they get name. A quorum has to answer.
-func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
+func askForKeys(ctx context.Context, pools []*source.Pool, name string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -94,13 +89,12 @@ func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
 }
 
 // askForKey asks through pool i. A script's key passes the same hooks as that of redsync's Unlock.
-func askForKey(ctx context.Context, i int, pool redis.Pool, name string) error {
-	p, ok := pool.(*source.Pool)
-	if !ok || p.Client == nil {
+func askForKey(ctx context.Context, i int, pool *source.Pool, name string) error {
+	if pool.Client == nil {
 		return nil
 	}
 
-	key, err := p.Client.Eval(ctx, "return KEYS[1]", []string{name}).Text()
+	key, err := pool.Client.Eval(ctx, "return KEYS[1]", []string{name}).Text()
 	switch {
 	case errors.Is(err, goredis.ErrClosed): // the client only gave its options, and locks nothing in an old program either
 		return nil

@@ -37,7 +37,6 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,7 +52,7 @@ type Redsync struct {
 	given  *link     // the Locker of Over; nil after New
 	warned sync.Once // of an option that the given Locker overrules
 
-	pools    []redis.Pool
+	pools    []*source.Pool
 	testMode string          // the variable's value at New
 	id       string          // equal for Redsyncs that share their Lockers
 	checked  atomic.Bool     // its clients leave keys as they are
@@ -68,7 +67,11 @@ type Redsync struct {
 // All Redsyncs for the same clients or addresses share their connections, so creating one per request is cheap. The
 // connections open with the first call, and close after a minute without a call or a held lock.
 func New(pools ...redis.Pool) *Redsync {
-	r := &Redsync{pools: slices.Clone(pools), testMode: os.Getenv(config.Name(config.TestMode))}
+	r := &Redsync{testMode: os.Getenv(config.Name(config.TestMode))}
+	for _, pool := range pools {
+		r.pools = append(r.pools, sourceOf(pool))
+	}
+
 	r.id = r.identify()
 	r.open, r.end = context.WithCancel(context.Background())
 	return r
@@ -78,7 +81,7 @@ func New(pools ...redis.Pool) *Redsync {
 // that have no pool here, such as go-redis v8 or redigo. The syntax is that of [redlock.ParseNodes], for example
 // "localhost:6379" or "rediss://user:password@host:6379/2".
 func Address(address string) redis.Pool {
-	return &source.Pool{ID: address, Nodes: func(bool) ([]redlock.Node, error) { return redlock.ParseNodes(address) }}
+	return &source.Pool{ID: addressID(address), Nodes: func(bool) ([]redlock.Node, error) { return redlock.ParseNodes(address) }}
 }
 
 // Over returns a Redsync that uses your own Locker. To exclude programs that still use the original library, the Locker's

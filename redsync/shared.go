@@ -2,6 +2,8 @@ package redsync
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"log/slog"
 	"slices"
@@ -35,9 +37,9 @@ const (
 type link struct {
 	key     linkKey
 	locker  *redlock.Locker
-	nodes   []string     // as errors name them; nil for the Locker of Over
-	pools   []redis.Pool // they keep the clients alive whose addresses in memory are in key
-	checked atomic.Bool  // the hooks of the clients leave keys as they are
+	nodes   []string       // as errors name them; nil for the Locker of Over
+	pools   []*source.Pool // they keep the clients alive whose addresses in memory are in key
+	checked atomic.Bool    // the hooks of the clients leave keys as they are
 
 	// Guarded by registry.mu.
 	calls  int
@@ -60,15 +62,33 @@ type registry struct {
 
 var shared = registry{links: make(map[linkKey]*link)}
 
-// identify returns what Redsyncs have in common that may share a Locker. Nothing is known of a program's own Pool.
+// addressSalt keeps the reader of a printed ID from trying passwords against it.
+var addressSalt = rand.Text()
+
+// addressID returns the ID of the pool for an address, which may have a password.
+func addressID(address string) string {
+	digest := sha256.Sum256([]byte(addressSalt + address))
+	return hex.EncodeToString(digest[:16])
+}
+
+// sourceOf returns a pool in this package's form. Nothing is known of a program's own Pool, so it shares no Locker.
+func sourceOf(pool redis.Pool) *source.Pool {
+	switch pool := pool.(type) {
+	case *source.Pool:
+		return pool
+	case nil:
+		return &source.Pool{Nodes: func(bool) ([]redlock.Node, error) {
+			return nil, &redlock.ConfigError{What: "pool", Value: "nil", Rule: "make it with goredis.NewPool or redsync.Address"}
+		}}
+	}
+	return &source.Pool{ID: rand.Text(), Nodes: pool.Voters}
+}
+
+// identify returns what Redsyncs have in common that may share a Locker.
 func (r *Redsync) identify() string {
 	ids := []string{strconv.Quote(r.testMode)}
 	for _, pool := range r.pools {
-		p, ok := pool.(*source.Pool)
-		if !ok {
-			return rand.Text()
-		}
-		ids = append(ids, strconv.Quote(p.ID))
+		ids = append(ids, strconv.Quote(pool.ID))
 	}
 	return strings.Join(ids, " ")
 }
@@ -85,8 +105,8 @@ func (r *Redsync) nodeTimeout(wanted time.Duration) time.Duration {
 	}
 
 	for _, pool := range r.pools {
-		if p, ok := pool.(*source.Pool); ok && p.ReadTimeout > 0 {
-			timeout = max(timeout, p.ReadTimeout)
+		if pool.ReadTimeout > 0 {
+			timeout = max(timeout, pool.ReadTimeout)
 		} else {
 			timeout = max(timeout, usualTimeout)
 		}
@@ -99,9 +119,6 @@ func (r *Redsync) newLink(key linkKey) (*link, error) {
 	var nodes []redlock.Node
 	var errs []error
 	for _, pool := range r.pools {
-		if pool == nil {
-			return nil, &redlock.ConfigError{What: "pool", Value: "nil", Rule: "make it with goredis.NewPool or redsync.Address"}
-		}
 		voters, err := pool.Voters(len(r.pools) == 1)
 		nodes = append(nodes, voters...)
 		errs = append(errs, err)

@@ -3,6 +3,8 @@
 package source
 
 import (
+	"fmt"
+	"io"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -12,11 +14,14 @@ import (
 
 // Pool is a way to one deployment.
 type Pool struct {
-	ID          string                // equal for pools that may share a Locker
-	Client      redis.UniversalClient // the program's own, with its hooks; nil for an address
-	ReadTimeout time.Duration         // zero or less if none is set
-	Nodes       func(alone bool) ([]redlock.Node, error)
+	ID          string                                   // equal for pools that may share a Locker; has no secret
+	Client      redis.UniversalClient                    `json:"-"` // the program's own, with its hooks; nil for an address
+	ReadTimeout time.Duration                            // zero or less if none is set
+	Nodes       func(alone bool) ([]redlock.Node, error) `json:"-"`
 }
+
+// Format prints only the ID, since the client may be a struct of the program that has a password.
+func (p *Pool) Format(out fmt.State, _ rune) { _, _ = io.WriteString(out, "pool "+p.ID) }
 
 // Voters returns the nodes behind the pool. alone says that there is no other pool.
 func (p *Pool) Voters(alone bool) ([]redlock.Node, error) { return p.Nodes(alone) }
