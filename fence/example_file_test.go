@@ -27,3 +27,23 @@ func ExampleWriteFile() {
 	// <nil>
 	// true
 }
+
+func ExampleReadFile() {
+	folder, err := os.MkdirTemp("", "")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(folder)
+	path := filepath.Join(folder, "balance")
+	_ = fence.WriteFile(path, 7, []byte("100"), 0o600)
+
+	balance, err := fence.ReadFile(path, 8) // 8 is uint64(lease.Fence())
+	fmt.Println(string(balance), err)
+	err = fence.WriteFile(path, 7, []byte("20"), 0o600) // the holder before, between our read and our write
+	fmt.Println(errors.Is(err, fence.ErrStale))
+	fmt.Println(fence.WriteFile(path, 8, []byte("30"), 0o600))
+	// Output:
+	// 100 <nil>
+	// true
+	// <nil>
+}

@@ -13,20 +13,22 @@ import (
 
 func ExampleGate() {
 	var gate fence.Gate // in the process that owns the resource
-	write := func(text string) func() error {
-		return func() error {
-			fmt.Println("written:", text)
+	balance := 100
+	withdraw := func(cents int) func() error {
+		return func() error { // reads, decides and writes inside the gate
+			if balance < cents {
+				return errors.New("too little")
+			}
+			balance -= cents
 			return nil
 		}
 	}
-	_ = gate.Do("invoice:42", 7, write("by the holder with token 7")) // lease.Fence()
-	_ = gate.Do("invoice:42", 8, write("by the next holder"))
-	err := gate.Do("invoice:42", 7, write("too late")) // it was paused, and its lease has expired
-	fmt.Println(errors.Is(err, fence.ErrStale))
+	fmt.Println(gate.Do("account:7", 8, withdraw(70))) // 8 is uint64(lease.Fence())
+	err := gate.Do("account:7", 7, withdraw(20))       // the holder before was paused, and its lease has expired
+	fmt.Println(errors.Is(err, fence.ErrStale), balance)
 	// Output:
-	// written: by the holder with token 7
-	// written: by the next holder
-	// true
+	// <nil>
+	// true 30
 }
 
 // stock saves its gate's fencing tokens with its data, so that they survive a restart. A real program would use a
@@ -38,7 +40,7 @@ type stock struct {
 	numbers map[string]uint64
 }
 
-// Do raises the gate to the saved token, and saves the new token before it writes.
+// Do raises the gate to the saved token, and saves the new token before the holder reads or writes.
 func (s *stock) Do(key string, n uint64, write func() error) error {
 	s.mu.Lock()
 	kept := s.numbers[key]

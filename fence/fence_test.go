@@ -40,6 +40,17 @@ func (v *values) Read(_ context.Context, key string) (string, error) {
 	return text, nil
 }
 
+func (v *values) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	return v.gate.Do(key, n, func() error {
+		old, _ := v.Read(ctx, key)
+		value, err := decide(old)
+		if err == nil {
+			v.m.Store(key, value)
+		}
+		return err
+	})
+}
+
 // Values behind a Gate pass the conformance tests of fencetest.
 func TestGate(t *testing.T) {
 	fencetest.Run(t, func(*testing.T) fencetest.Resource { return &values{} })
@@ -131,13 +142,29 @@ func (s service) Write(ctx context.Context, key string, n uint64, value string) 
 }
 
 func (s service) Read(ctx context.Context, key string) (string, error) {
-	resp, err := s.send(ctx, http.MethodGet, key, "", "")
+	return s.get(ctx, key, "")
+}
+
+func (s service) get(ctx context.Context, key, number string) (string, error) {
+	resp, err := s.send(ctx, http.MethodGet, key, number, "")
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	return string(text), err
+	return string(text), errors.Join(err, fence.Response(resp, key, 0))
+}
+
+func (s service) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	old, err := s.get(ctx, key, strconv.FormatUint(n, 10))
+	if err != nil {
+		return err
+	}
+	value, err := decide(old)
+	if err != nil {
+		return err
+	}
+	return s.Write(ctx, key, n, value)
 }
 
 // Refused is a request of somebody whom the service does not know.
@@ -154,8 +181,8 @@ func TestMiddleware(t *testing.T) {
 	fencetest.Run(t, func(t *testing.T) fencetest.Resource { return newService(t) })
 }
 
-// Middleware answers a write with 428 if its token is missing, 400 if it is invalid and 412 if it is stale, and lets a GET
-// pass. A gate that fails gives a 500 that hides the cause.
+// Middleware answers a write with 428 if its token is missing, 400 if it is invalid and 412 if it is stale, and lets only a GET
+// pass without one. A gate that fails gives a 500 that hides the cause.
 func TestMiddlewareAnswers(t *testing.T) {
 	s := newService(t)
 	for _, c := range []struct {
@@ -163,7 +190,8 @@ func TestMiddlewareAnswers(t *testing.T) {
 		want                    int
 	}{
 		{"PUT", "", "", 428}, {"PUT", "x", "", 400}, {"PUT", "0", "", 400}, {"PUT", "-1", "", 400}, {"PUT", "35", "", 200},
-		{"PUT", "34", "35", 412}, {"DELETE", "34", "35", 412}, {"GET", "", "", 200}, {"GET", "34", "", 200},
+		{"PUT", "34", "35", 412}, {"DELETE", "34", "35", 412}, {"GET", "", "", 200}, {"GET", "34", "35", 412},
+		{"GET", "0", "", 400}, {"HEAD", "36", "", 200}, {"PUT", "35", "36", 412},
 	} {
 		resp, err := s.send(t.Context(), c.method, "a", c.number, "v")
 		require.NoError(t, err)
@@ -175,7 +203,7 @@ func TestMiddlewareAnswers(t *testing.T) {
 	err := s.Write(t.Context(), "a", 34, "v")
 	var stale *fence.StaleError
 	require.ErrorAs(t, err, &stale)
-	require.EqualValues(t, 35, stale.Highest)
+	require.EqualValues(t, 36, stale.Highest)
 
 	broken := fence.Middleware(failing{}, func(*http.Request) string { return "a" })(http.NotFoundHandler())
 	rec := httptest.NewRecorder()

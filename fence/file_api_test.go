@@ -33,6 +33,18 @@ func (f files) Read(_ context.Context, key string) (string, error) {
 	return string(text), err
 }
 
+func (f files) Update(_ context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	old, err := fence.ReadFile(f.path(key), n)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	value, err := decide(string(old))
+	if err != nil {
+		return err
+	}
+	return fence.WriteFile(f.path(key), n, []byte(value), 0o600)
+}
+
 func (f files) Reopen(context.Context) (fencetest.Resource, error) { return f, nil }
 
 // Files written with WriteFile pass the conformance tests of fencetest.
@@ -55,6 +67,25 @@ func TestFileDetails(t *testing.T) {
 	left, err := filepath.Glob(path + ".tmp*")
 	require.NoError(t, err)
 	require.Empty(t, left)
+}
+
+func TestFileAll_PassesOnlyForAllFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	nothing := func() error { return nil }
+	absolute, err := filepath.Abs("a")
+	require.NoError(t, err)
+	require.NoError(t, os.Symlink("a", "link"))
+
+	require.NoError(t, fence.FileAll([]string{"b", "a", "./a", absolute, "link"}, 35, nothing), "a file with several names is locked once")
+	for _, path := range []string{"a", "b"} {
+		require.ErrorIs(t, fence.File(path, 34, nil), fence.ErrStale, path)
+	}
+
+	require.NoError(t, fence.File("b", 37, nothing))
+	var stale *fence.StaleError
+	require.ErrorAs(t, fence.FileAll([]string{"a", "b"}, 36, nil), &stale)
+	require.Equal(t, fence.StaleError{Key: "b", Fence: 36, Highest: 37}, *stale)
+	require.ErrorContains(t, fence.FileAll(nil, 38, nil), "no keys")
 }
 
 // What it costs that a number is on the disk before the write, and the file after it.

@@ -8,8 +8,8 @@ import (
 // Gate protects a resource that one process owns, by keeping the highest fencing token of each key in memory. The zero
 // value is ready to use. A Gate is safe for concurrent use and must not be copied.
 //
-// A restart loses the tokens, which would let a stale write through. Save them with the data, and call Raise at
-// start-up, as the Durable example does.
+// A restart loses the tokens, which would let a stale write through. Save the token in every call, also in one that only
+// reads, and call Raise at start-up, as the Durable example does.
 //
 // Each key takes a few hundred bytes until Forget is called.
 type Gate struct {
@@ -56,23 +56,30 @@ func (g *Gate) unlock(key string, e *entry) {
 	}
 }
 
-// Do calls write. If a token higher than n was seen for key, it returns a *[StaleError] instead.
+// Do calls fn. If a token higher than n was seen for key, it returns a *[StaleError] instead. Read, decide and write
+// inside fn, since an earlier holder may still overwrite what you read before Do.
 //
-// Writes of one key are serialised, so no older write can still be in progress. Writes of different keys run
-// concurrently. The token is recorded even if write fails.
+// Calls for one key are serialised, so no older write can still be in progress. Calls for different keys run
+// concurrently. The token is recorded even if fn fails, so a holder may read in one call and write in a later one.
 //
-// Limit the duration of write, since a hanging write blocks all later holders. write must not call Do, Raise or Forget
+// Limit the duration of fn, since a hanging one blocks all later holders. fn must not call Do, Raise or Forget
 // for the same key, which would deadlock.
 //
-// Do returns a *[NumberError] for an invalid token, and otherwise the error of write.
-func (g *Gate) Do(key string, n uint64, write func() error) error {
-	return g.DoAs(key, n, "", write)
+// Do returns a *[NumberError] for an invalid token, and otherwise the error of fn.
+func (g *Gate) Do(key string, n uint64, fn func() error) error {
+	return g.DoAs(key, n, "", fn)
+}
+
+// DoAll is [Gate.Do] for the keys of a lease that holds several locks. It calls fn only if n passes for all of them.
+// Callers may list the keys in any order, and do not deadlock. It does not call the Do of a type that embeds the Gate.
+func (g *Gate) DoAll(keys []string, n uint64, fn func() error) error {
+	return nest(keys, n, func(key string, inside func() error) error { return g.Do(key, n, inside) }, fn)
 }
 
 // DoAs is like Do, but also takes the identity of the writer's lease: the result of [Lease], or any other string that is
 // unique to the lease. It rejects a second lease with the same fencing token, which can exist only if the lock's
 // assumptions were violated. If lease is "", an equal token passes.
-func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) error {
+func (g *Gate) DoAs(key string, n uint64, lease string, fn func() error) error {
 	if err := Check(key, n); err != nil {
 		return err
 	}
@@ -93,7 +100,7 @@ func (g *Gate) DoAs(key string, n uint64, lease string, write func() error) erro
 	}
 	e.highest.Store(n)
 
-	return write()
+	return fn()
 }
 
 // Raise restores a saved fencing token at start-up, so that lower ones are rejected. It never lowers the token, and 0 has

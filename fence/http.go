@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 )
 
@@ -48,7 +49,7 @@ type LeaseDoer interface {
 }
 
 // Middleware rejects requests with a stale fencing token before they reach the handler. key returns the resource that a
-// request writes to.
+// request reads or writes.
 //
 //	gated := fence.Middleware(gate, key)(store)
 //	service := authenticate(http.TimeoutHandler(gated, time.Minute, ""))
@@ -56,32 +57,49 @@ type LeaseDoer interface {
 // A rejected request gets one of these responses:
 //
 //   - 412 Precondition Failed: its token is too low. The response's [Header] has the highest token, or 0 if unknown
-//   - 428 Precondition Required: it has no token
+//   - 428 Precondition Required: it may write, and has no token
 //   - 400 Bad Request: its token is invalid, or its [LeaseHeader] exceeds 128 bytes
 //   - 503 Service Unavailable: it was cancelled while waiting for the gate, for example by a disconnect
 //   - 500 Internal Server Error: the gate failed
 //
-// GET, HEAD, OPTIONS and TRACE need no token. The handler runs inside the gate, so requests for one key are serialised.
-// The order of handlers therefore matters:
+// A holder sends its token with its reads too, so that no earlier holder can write after them. GET, HEAD, OPTIONS and
+// TRACE without a token are served to anybody, and protect nothing.
 //
-//   - Authenticate first. The gate records a token even if the handler then rejects the request, so a stranger could send
-//     the highest token and lock out the real holders permanently.
+// For all other methods the handler runs inside the gate, so such requests for one key are serialised. The order of
+// handlers matters:
+//
+//   - Authenticate first, also a GET that has a token. The gate records a token even if the handler then rejects the
+//     request, so a stranger could send the highest token and lock out the real holders permanently.
 //   - Put http.TimeoutHandler before the gate too. Behind the gate it would respond, and open the gate, while the handler
 //     still writes. For the same reason, a handler must not return before its writes have finished.
 //   - Set the server's ReadTimeout. A body with a known length of up to 1 MiB is read before the gate. Any other body is
 //     read inside it, where a slow client blocks later holders.
 func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) http.Handler {
-	as, _ := gate.(LeaseDoer)
-	if as != nil && goesPast(as) {
-		as = nil
+	return MiddlewareAll(gate, func(r *http.Request) []string { return []string{key(r)} })
+}
+
+// MiddlewareAll is [Middleware] for requests that use several resources, such as a transfer. A request passes only if its
+// token does for all of its keys, of which there must be at least one. The calls of the gate are nested, in the same order
+// for all requests, so a gate of your own must lock each key separately.
+func MiddlewareAll(gate Doer, keys func(*http.Request) []string) func(http.Handler) http.Handler {
+	do := func(key string, n uint64, _ string, fn func() error) error { return gate.Do(key, n, fn) }
+	if as, ok := gate.(LeaseDoer); ok && !goesPast(as) {
+		do = as.DoAs
 	}
 
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch r.Method {
-			case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+			serve := func() {
 				w.Header().Set(PassedHeader, "1")
 				next.ServeHTTP(w, r)
+			}
+
+			reads := onlyReads(r)
+			if reads {
+				w.Header().Add("Vary", Header) // or a cache could answer a holder, whose token the gate would never see
+			}
+			if reads && r.Header.Get(Header) == "" {
+				serve()
 				return
 			}
 
@@ -91,32 +109,35 @@ func Middleware(gate Doer, key func(*http.Request) string) func(http.Handler) ht
 			}
 			r = received(r)
 
+			enter := func(key string, inside func() error) error { return do(key, n, lease, inside) }
 			gone := false
-			write := func() error {
+			err := nest(keys(r), n, enter, func() error {
 				// A client that gave up while its request waited for the gate no longer expects the write.
 				if err := r.Context().Err(); err != nil {
 					gone = true
 					return err
 				}
-				w.Header().Set(PassedHeader, "1")
-				next.ServeHTTP(w, r)
+				if !reads {
+					serve()
+				}
 				return nil
-			}
+			})
 
-			var err error
-			if as != nil {
-				err = as.DoAs(key(r), n, lease, write)
-			} else {
-				err = gate.Do(key(r), n, write)
-			}
-
-			if gone {
+			switch {
+			case gone:
 				http.Error(w, "fence: the request was cancelled while waiting for the gate; nothing was written", http.StatusServiceUnavailable)
-				return
+			case err != nil:
+				refuse(w, err)
+			case reads:
+				serve() // the stored token keeps earlier holders out, so a long download need not block later ones
 			}
-			refuse(w, err)
 		})
 	}
+}
+
+// onlyReads reports whether the method of r is one that changes nothing.
+func onlyReads(r *http.Request) bool {
+	return slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, r.Method)
 }
 
 // credentials returns a request's token and lease. If ok is false, it has already sent an error response.
@@ -174,7 +195,6 @@ func (f failed) Read([]byte) (int, error) { return 0, f.err }
 // refuse answers for a gate that did not let a request through.
 func refuse(w http.ResponseWriter, err error) {
 	switch {
-	case err == nil:
 	case errors.Is(err, ErrStale):
 		highest := uint64(0)
 		var stale *StaleError

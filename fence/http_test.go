@@ -192,9 +192,6 @@ func TestResponse_IsStaleOnlyForThe412OfAGate(t *testing.T) {
 				req, err := http.NewRequestWithContext(t.Context(), method, s.URL, http.NoBody)
 				require.NoError(t, err)
 				fence.SetHeader(req.Header, 36)
-				if c.stale && method == http.MethodGet {
-					continue // passes every gate
-				}
 
 				resp, err := s.Client().Do(req)
 				require.NoError(t, err)

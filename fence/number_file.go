@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,11 +19,12 @@ import (
 type numberFile struct {
 	*os.File
 
+	path    string // the file that it protects, as the caller named it
 	highest uint64
 	waiting *entry // our place among this process's callers
 }
 
-// numberFiles are those of one write.
+// numberFiles are those of one call.
 type numberFiles []*numberFile
 
 // queue lets one caller of this process at a time wait for a file's lock. flock blocks a
@@ -32,17 +34,16 @@ var queue Gate
 // fsync is a variable for the test that cuts the power.
 var fsync = (*os.File).Sync
 
-// lockNumbers opens and locks token files. All callers lock them in the same order, to avoid deadlock.
-func lockNumbers(names []string) (all numberFiles, err error) {
-	slices.Sort(names)
+// lockNumbers opens and locks token files. paths has the protected file of each.
+func lockNumbers(paths map[string]string) (all numberFiles, err error) {
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, all.unlock())
 		}
 	}()
 
-	// A name that is there twice is locked once, or the caller would wait for itself.
-	for _, name := range slices.Compact(names) {
+	// All callers lock the files in the same order, to avoid deadlock.
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
 		waiting := queue.lock(name)
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 		if err != nil {
@@ -50,7 +51,7 @@ func lockNumbers(names []string) (all numberFiles, err error) {
 			return all, err
 		}
 
-		one := &numberFile{File: f, waiting: waiting}
+		one := &numberFile{File: f, path: paths[name], waiting: waiting}
 		all = append(all, one)
 
 		if err := lock(f); err != nil {
@@ -76,11 +77,11 @@ func (all numberFiles) unlock() error {
 
 // raise syncs n to disk, unless a higher token is there. An equal token is written again, because its earlier writer may
 // have failed before the sync, which leaves it only in the page cache.
-func (all numberFiles) raise(path string, n uint64) error {
+func (all numberFiles) raise(n uint64) error {
 	// Every file is checked before any is written, so that a stale write changes nothing.
 	for _, f := range all {
 		if n < f.highest {
-			return &StaleError{Key: path, Fence: n, Highest: f.highest}
+			return &StaleError{Key: f.path, Fence: n, Highest: f.highest}
 		}
 	}
 

@@ -20,7 +20,7 @@ func (e *TableError) Error() string { return "fence: table " + e.Table + ": " + 
 // silent is what makes a statement change nothing without an error.
 const silent = "a trigger or a policy of row-level security keeps an UPDATE from changing the row; let the gate's user change all of them"
 
-// try tests the table before the first write, in transactions that are rolled back: it must compare tokens as numbers,
+// try tests the table before its first use, in transactions that are rolled back: it must compare tokens as numbers,
 // store them exactly, and allow one row per key. Errors that prevent a test are left for the gate's own statements to report.
 func (s *SQL) try(ctx context.Context) error {
 	if s.sound.Load() {
@@ -40,27 +40,7 @@ func (s *SQL) try(ctx context.Context) error {
 			return &TableError{s.table, rule}
 		}
 	}
-
-	if s.question {
-		s.tryKind(ctx)
-	}
 	return nil
-}
-
-// tryKind finds out which of the databases with question marks this is.
-func (s *SQL) tryKind(ctx context.Context) {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return // as it will be for the write
-	}
-	defer func() { _ = tx.Rollback() }()
-
-	var kind int // what stands in /*! */ is read by MySQL and MariaDB only
-	_ = tx.QueryRowContext(ctx, "SELECT /*! 1 + */ 1").Scan(&kind)
-	s.seeds.Store(kind == 2)
-
-	_, err = tx.ExecContext(ctx, "SAVEPOINT "+mark)
-	s.marks.Store(err == nil)
 }
 
 // tryNumbers writes low and high numbers, and says which rule is broken.

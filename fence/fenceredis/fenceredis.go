@@ -1,5 +1,5 @@
-// Package fenceredis rejects stale writes to Redis. It checks the fencing token and runs the command atomically, in one
-// script.
+// Package fenceredis rejects the commands of a stale holder on Redis. It checks the fencing token and runs the commands
+// atomically, in one script.
 package fenceredis
 
 import (
@@ -32,9 +32,12 @@ func newScript() (s *redis.Script) {
 const wordsMost = 7000
 
 // Do runs one command on key and returns its reply. If a token higher than n was seen for key, it runs nothing and
-// returns a *[fence.StaleError].
+// returns a *[fence.StaleError]. Read with Do too, since an earlier holder may still overwrite what a plain GET returned.
 //
-//	fenceredis.Do(ctx, client, "stock:7", uint64(lease.Fence()), "SET", "stock:7", 41)
+//	n := uint64(lease.Fence())
+//	balance, err := fenceredis.Do(ctx, client, "balance:7", n, "GET", "balance:7")
+//	// decide
+//	_, err = fenceredis.Do(ctx, client, "balance:7", n, "SET", "balance:7", 30)
 //
 // The token is stored in "fence:{key}" ([NumberKey]) without a TTL. The server needs persistence and must not evict
 // keys, because a lost token lets stale writes through.
@@ -49,37 +52,106 @@ const wordsMost = 7000
 //
 // Do returns a *[fence.NumberError] for an invalid token, and otherwise the errors of the command and the connection.
 func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...any) (any, error) {
-	if err := fence.Check(key, n); err != nil {
+	replies, err := DoAll(ctx, c, []string{key}, n, command)
+	if err != nil {
 		return nil, err
 	}
-	switch _, queues := c.(redis.Pipeliner); {
-	case queues:
-		return nil, errors.New("fenceredis: a pipeline cannot return the reply: pass the client itself")
-	case len(command) == 0:
-		return nil, errors.New("fenceredis: no command: pass it after the fencing token")
-	case len(command) > wordsMost:
-		return nil, fmt.Errorf("fenceredis: a command of %d arguments: at most %d can be fenced; send it in parts", len(command), wordsMost)
-	}
+	return replies[0], nil
+}
 
-	reply, err := run(ctx, c, []string{NumberKey(key), key}, append([]any{strconv.FormatUint(n, 10)}, command...))
+// DoAll is [Do] for the keys of a lease that holds several locks. If n passes for all keys, it runs the commands and
+// returns their replies. No other command comes between them. If one fails, the rest do not run, and the earlier ones are not undone.
+//
+//	keys := []string{"{bank}:1", "{bank}:2"}
+//	balances, err := fenceredis.DoAll(ctx, client, keys, n, []any{"GET", keys[0]}, []any{"GET", keys[1]})
+//	// decide
+//	_, err = fenceredis.DoAll(ctx, client, keys, n, []any{"SET", keys[0], 30}, []any{"SET", keys[1], 70})
+//
+// In a Cluster or a Ring the keys must have the same hash tag.
+func DoAll(ctx context.Context, c redis.Scripter, keys []string, n uint64, commands ...[]any) ([]any, error) {
+	if err := checkKeys(c, keys, n); err != nil {
+		return nil, err
+	}
+	args, err := arguments(n, commands)
 	if err != nil {
 		return nil, err
 	}
 
-	// The script replies {1, the command's reply}, {1} if that is nil, or {0, the stored token} if it ran nothing.
-	switch verdict, _ := reply[0].(int64); {
-	case verdict == 1 && len(reply) > 1:
-		return reply[1], nil
-	case verdict == 1:
-		return nil, nil //nolint:nilnil // the command's own nil
+	var names []string
+	for _, key := range keys {
+		names = append(names, NumberKey(key), key)
+	}
+	reply, err := run(ctx, c, names, args)
+	if err != nil {
+		return nil, err
 	}
 
-	text, _ := reply[1].(string)
+	if position, _ := reply[0].(int64); position > 0 {
+		return nil, refusal(keys[position-1], n, reply[1])
+	}
+
+	replies := make([]any, len(commands))
+	for i := range replies {
+		if one, _ := reply[1+i].([]any); len(one) > 0 { // it is empty for the command's own nil
+			replies[i] = one[0]
+		}
+	}
+	return replies, nil
+}
+
+// checkKeys returns an error unless c can fence keys with n.
+func checkKeys(c redis.Scripter, keys []string, n uint64) error {
+	if len(keys) == 0 {
+		return errors.New("fenceredis: no keys: give at least one")
+	}
+	if err := fence.Check(keys[0], n); err != nil {
+		return err
+	}
+
+	switch c.(type) {
+	case redis.Pipeliner:
+		return errors.New("fenceredis: a pipeline cannot return the reply: pass the client itself")
+	case *redis.Ring: // it would use the shard of the first key for all, where a Cluster refuses
+		for _, key := range keys {
+			if hashTag(key) != hashTag(keys[0]) {
+				return fmt.Errorf("fenceredis: %q and %q may be on different shards of the Ring: give them one hash tag", keys[0], key)
+			}
+		}
+	}
+	return nil
+}
+
+// arguments returns the script's ARGV.
+func arguments(n uint64, commands [][]any) ([]any, error) {
+	if len(commands) == 0 {
+		return nil, errNoCommand
+	}
+
+	args := []any{strconv.FormatUint(n, 10)}
+	for _, command := range commands {
+		switch {
+		case len(command) == 0:
+			return nil, errNoCommand
+		case len(command) > wordsMost:
+			return nil, fmt.Errorf("fenceredis: a command of %d arguments: at most %d can be fenced; send it in parts", len(command), wordsMost)
+		}
+
+		args = append(args, len(command))
+		args = append(args, command...)
+	}
+	return args, nil
+}
+
+var errNoCommand = errors.New("fenceredis: no command: pass it after the fencing token")
+
+// refusal is the error for a key whose stored token did not let n pass.
+func refusal(key string, n uint64, stored any) error {
+	text, _ := stored.(string)
 	highest, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("fenceredis: the key %q does not contain a fencing token; delete it only when no stale writer can remain", NumberKey(key))
+		return fmt.Errorf("fenceredis: the key %q does not contain a fencing token; delete it only when no stale writer can remain", NumberKey(key))
 	}
-	return nil, &fence.StaleError{Key: key, Fence: n, Highest: highest}
+	return &fence.StaleError{Key: key, Fence: n, Highest: highest}
 }
 
 // run runs the script, which the server may not have cached yet.
@@ -116,4 +188,11 @@ func NumberKey(key string) string {
 		return "fence:" + key
 	}
 	return "fence:{" + key + "}"
+}
+
+// hashTag returns the part of key that chooses its shard.
+func hashTag(key string) string {
+	_, rest, _ := strings.Cut(NumberKey(key), "{")
+	tag, _, _ := strings.Cut(rest, "}")
+	return tag
 }

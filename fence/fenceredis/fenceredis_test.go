@@ -50,6 +50,19 @@ func (s server) Read(ctx context.Context, key string) (string, error) {
 	return text, err
 }
 
+func (s server) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	reply, err := fenceredis.Do(ctx, s.c, key, n, "GET", key)
+	if err != nil {
+		return err
+	}
+	old, _ := reply.(string)
+	value, err := decide(old)
+	if err != nil {
+		return err
+	}
+	return s.Write(ctx, key, n, value)
+}
+
 // Reopen is another client of the same server.
 func (s server) Reopen(context.Context) (fencetest.Resource, error) { return s, nil }
 
@@ -89,6 +102,45 @@ func TestRedisReplies(t *testing.T) {
 	require.NoError(t, s.c.Set(ctx, fenceredis.NumberKey("n"), "x", 0).Err())
 	_, err = fenceredis.Do(ctx, s.c, "n", 99, "DEL", "n")
 	require.ErrorContains(t, err, "does not contain a fencing token")
+}
+
+// A read of two keys keeps earlier holders out of both, and one later token stops the commands for both.
+func TestDoAll_PassesOnlyForAllKeys(t *testing.T) {
+	s, ctx := newServer(t), t.Context()
+	keys := []string{"a", "b"}
+	require.NoError(t, s.Write(ctx, "b", 34, "100"))
+
+	got, err := fenceredis.DoAll(ctx, s.c, keys, 35, []any{"GET", "a"}, []any{"GET", "b"}, []any{"MGET", "a", "b"}, []any{"KEYS", "none"})
+	require.NoError(t, err)
+	require.Equal(t, []any{nil, "100", []any{nil, "100"}, []any{}}, got)
+	for _, key := range keys {
+		require.ErrorIs(t, s.Write(ctx, key, 34, "late"), fence.ErrStale, key)
+	}
+
+	got, err = fenceredis.DoAll(ctx, s.c, keys, 35, []any{"SET", "a", 70}, []any{"SET", "b", 30})
+	require.NoError(t, err)
+	require.Equal(t, []any{"OK", "OK"}, got)
+
+	require.NoError(t, s.Write(ctx, "b", 37, "29"))
+	_, err = fenceredis.DoAll(ctx, s.c, keys, 36, []any{"DEL", "a"}, []any{"DEL", "b"})
+	require.Equal(t, &fence.StaleError{Key: "b", Fence: 36, Highest: 37}, err)
+	require.Equal(t, []any{"70", "29"}, s.c.MGet(ctx, keys...).Val())
+}
+
+func TestDoAll_RefusesWhatItCannotFence(t *testing.T) {
+	s, ctx := newServer(t), t.Context()
+	ring := clientsOf(s.c.Options().Addr)["Ring"]()
+	defer ring.Close()
+
+	_, err := fenceredis.DoAll(ctx, s.c, nil, 35, []any{"PING"})
+	require.ErrorContains(t, err, "no keys")
+	_, err = fenceredis.DoAll(ctx, s.c, []string{"a"}, 35)
+	require.ErrorContains(t, err, "no command")
+	_, err = fenceredis.DoAll(ctx, ring, []string{"a", "b"}, 35, []any{"PING"})
+	require.ErrorContains(t, err, "one hash tag")
+
+	_, err = fenceredis.DoAll(ctx, ring, []string{"{bank}:1", "x{bank}"}, 35, []any{"PING"})
+	require.NoError(t, err)
 }
 
 // clientsOf returns a client of each kind for the server at addr, with the retries that each has by default or more.

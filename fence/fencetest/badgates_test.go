@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -108,6 +109,29 @@ func (s *store) Write(_ context.Context, key string, n uint64, value string) err
 	return nil
 }
 
+// Update reads with the token, and writes in a second call.
+func (s *store) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	s.mu.Lock()
+	old := s.m[key]
+	if s.violation != "reads without the token" {
+		s.m[key] = cell{max(n, old.n), old.value}
+	}
+	s.mu.Unlock()
+
+	value, err := decide(old.value)
+	switch {
+	case err != nil && s.violation == "rolls the token back":
+		s.m[key] = old
+	case err == nil && s.violation == "checks only the read":
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.m[key] = cell{s.m[key].n, value}
+	case err == nil:
+		return s.Write(ctx, key, n, value)
+	}
+	return err
+}
+
 // Reopen is for a store that keeps its values, and, but for the violation, its numbers.
 func (s *store) Reopen(context.Context) (Resource, error) {
 	again := newStore(s.violation)
@@ -153,7 +177,10 @@ func TestConformanceRejectsBadInput(t *testing.T) {
 	} {
 		found := false
 		for _, c := range cases {
-			if !slices.Contains(slices.Collect(maps.Values(races)), c.name) && c.test(t.Context(), newStore(violation)) != nil {
+			if c.updates || slices.Contains(slices.Collect(maps.Values(races)), c.name) {
+				continue
+			}
+			if c.test(t.Context(), newStore(violation)) != nil {
 				found, noticed[c.name] = true, true
 			}
 		}
@@ -166,6 +193,20 @@ func TestConformanceRejectsBadInput(t *testing.T) {
 		for range 10 { // a race that is seen sometimes is not seen when it matters
 			require.Error(t, cases[i].test(t.Context(), newStore(violation)), "nobody noticed: %s", violation)
 		}
+		noticed[rule] = true
+	}
+
+	// So must a gap between a read and its write. In virtual time a holder's pause lasts until the other call has ended.
+	for violation, rule := range map[string]string{
+		"reads without the token": "a dead holder's write does not land between a read and its write",
+		"rolls the token back":    "nor after a read that decides to write nothing",
+		"checks only the read":    "a holder that is overtaken after its read loses nobody's write",
+	} {
+		test := cases[slices.IndexFunc(cases, func(c conformance) bool { return c.name == rule })].test
+		synctest.Test(t, func(t *testing.T) {
+			require.Error(t, test(t.Context(), newStore(violation)), "nobody noticed: %s", violation)
+			require.NoError(t, test(t.Context(), newStore("")))
+		})
 		noticed[rule] = true
 	}
 

@@ -5,8 +5,9 @@
 //		fencetest.Run(t, func(t *testing.T) fencetest.Resource { return newOrders(t) })
 //	}
 //
-// If the resource outlives its process, implement [Reopener] to test that tokens survive a restart. If it restricts
-// writers, implement [Refuser] to test that an unauthorised request cannot raise the token.
+// If holders read the resource before they write it, implement [Updater] to test that a dead holder's write cannot land
+// between the two. If the resource outlives its process, implement [Reopener] to test that tokens survive a restart.
+// If it restricts writers, implement [Refuser] to test that an unauthorised request cannot raise the token.
 //
 // Test an in-memory resource with go test -race too. The race detector finds a gap of nanoseconds between the comparison
 // and the write, which the test alone may miss.
@@ -34,6 +35,14 @@ type Resource interface {
 	Read(ctx context.Context, key string) (string, error)
 }
 
+// Updater is a resource whose holders read, decide and write.
+type Updater interface {
+	Resource
+	// Update reads the value of key, or "" if it has none, calls decide once, and stores the result, all as your holder of
+	// the token n does. If decide fails, Update writes nothing and returns that error. Its other errors are those of Write.
+	Update(ctx context.Context, key string, n uint64, decide func(old string) (string, error)) error
+}
+
 // Reopener is a resource that outlives its process.
 type Reopener interface {
 	Resource
@@ -56,6 +65,9 @@ func Run(t *testing.T, open func(t *testing.T) Resource) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			r := open(t)
+			if _, ok := r.(Updater); c.updates && !ok {
+				t.Skip("the resource has no Update, so it is tested only for writes that depend on no read")
+			}
 			if _, ok := r.(Reopener); c.reopens && !ok {
 				t.Skip("the resource has no Reopen")
 			}
@@ -72,9 +84,9 @@ func Run(t *testing.T, open func(t *testing.T) Resource) {
 
 // conformance is one rule and its check.
 type conformance struct {
-	name             string
-	reopens, refuses bool
-	test             func(ctx context.Context, r Resource) error
+	name                      string
+	updates, reopens, refuses bool
+	test                      func(ctx context.Context, r Resource) error
 }
 
 var cases = []conformance{
@@ -87,6 +99,9 @@ var cases = []conformance{
 	{name: "numbers up to 2^53-1 are told apart", test: wide},
 	{name: "looking and writing are one step", test: oneStep},
 	{name: "so they are for the first holders of a key", test: first},
+	{name: "a dead holder's write does not land between a read and its write", updates: true, test: between},
+	{name: "nor after a read that decides to write nothing", updates: true, test: declines},
+	{name: "a holder that is overtaken after its read loses nobody's write", updates: true, test: overtaken},
 	{name: "the number outlives the process", reopens: true, test: survives},
 	{name: "a refused request does not raise the number", refuses: true, test: ignores},
 }
@@ -248,8 +263,8 @@ func contest(ctx context.Context, r Resource, key string, above uint64) error {
 
 	// A lower token may have come too late, but the highest must pass.
 	for w, err := range errs {
-		overtaken := w != crowd-1 && errors.Is(err, fence.ErrStale)
-		if err != nil && !overtaken {
+		tooLate := w != crowd-1 && errors.Is(err, fence.ErrStale)
+		if err != nil && !tooLate {
 			return fmt.Errorf("write to %q with %d beside lower numbers: %w", key, above+1+uint64(w), err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// shop is a Locker, and a database with one order.
+// shop is a Locker, and a database with two accounts.
 func shop(ctx context.Context) (*redlock.Locker, *sql.DB) {
 	locker, err := redlock.New(redlocktest.NewNodes(3).Nodes()) // in a service: redlock.ParseNodes
 	if err == nil {
@@ -27,60 +27,44 @@ func shop(ctx context.Context) (*redlock.Locker, *sql.DB) {
 		panic(err)
 	}
 	db.SetMaxOpenConns(1) // another connection would have another memory
-	_, err = db.ExecContext(ctx, `CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT, fence BIGINT NOT NULL DEFAULT 0);
-		INSERT INTO orders (id, state) VALUES (7, 'new')`)
+	_, err = db.ExecContext(ctx, `CREATE TABLE accounts (id BIGINT PRIMARY KEY, balance BIGINT NOT NULL, fence BIGINT NOT NULL DEFAULT 0);
+		INSERT INTO accounts (id, balance) VALUES (7, 100), (8, 0)`)
 	if err != nil {
 		panic(err)
 	}
 	return locker, db
 }
 
-// The numbers have a table of their own, and the write is a transaction.
-func Example_gate() {
-	ctx := context.Background()
-	locker, db := shop(ctx)
-	defer locker.Close()
-	defer db.Close()
-
-	gate, err := fence.NewSQL(db, "fences", fence.Question) // for PostgreSQL fence.Dollar
-	if err != nil {
-		panic(err)
-	}
-	if err := gate.Create(ctx); err != nil { // creates the table if it does not exist
-		panic(err)
-	}
-
-	err = locker.Do(ctx, "order:7", func(ctx context.Context) error {
-		lease, _ := redlock.FromContext(ctx)
-		return gate.Do(ctx, "order:7", uint64(lease.Fence()), func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "UPDATE orders SET state = 'paid' WHERE id = 7")
-			return err
-		})
-	}, redlock.WithFencing())
-	fmt.Println(err)
-
-	late := gate.Do(ctx, "order:7", 1, func(context.Context, *sql.Tx) error { panic("is not run") })
-	fmt.Println(errors.Is(late, fence.ErrStale))
-	// Output:
-	// <nil>
-	// true
-}
-
-// The row has a column for the number.
+// Each row has a column for its token. Package examples/transfer keeps the tokens in a table of their own.
 func Example_column() {
 	ctx := context.Background()
 	locker, db := shop(ctx)
 	defer locker.Close()
 	defer db.Close()
+	readDecideWrite := func(ctx context.Context, tx *sql.Tx) error {
+		var balance int64
+		if err := tx.QueryRowContext(ctx, "SELECT balance FROM accounts WHERE id = 7").Scan(&balance); err != nil {
+			return err
+		}
+		if balance < 70 {
+			return errTooLittle
+		}
+		_, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = CASE id WHEN 7 THEN $1 ELSE balance + 70 END WHERE id IN (7, 8)", balance-70)
+		return err
+	}
 
-	err := locker.Do(ctx, "order:7", func(ctx context.Context) error {
+	gate, err := fence.NewColumn(db, "accounts", "id", fence.Dollar)
+	if err != nil {
+		panic(err)
+	}
+
+	err = locker.DoAll(ctx, []string{"account:7", "account:8"}, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
-		n := lease.Fence() // higher than that of every holder before
-		return fence.Exec(ctx, db, "order:7", uint64(n), "UPDATE orders SET state = 'paid', fence = ? WHERE id = 7 AND fence <= ?", n, n)
+		return gate.DoAll(ctx, []string{"7", "8"}, uint64(lease.Fence()), readDecideWrite)
 	}, redlock.WithFencing())
 	fmt.Println(err)
 
-	late := fence.Exec(ctx, db, "order:7", 1, "UPDATE orders SET state = 'new', fence = ? WHERE id = 7 AND fence <= ?", 1, 1)
+	late := gate.Do(ctx, "8", 1, readDecideWrite)
 	fmt.Println(errors.Is(late, fence.ErrStale))
 	// Output:
 	// <nil>

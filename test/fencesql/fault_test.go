@@ -48,7 +48,6 @@ func TestAWriteThatSwallowsAnError(t *testing.T) {
 		if d.driver == "pgx" { // undoes all
 			require.Error(t, err)
 			require.Equal(t, "old", g.value(t, "a"))
-			require.NoError(t, g.Write(t.Context(), "a", 35, "old"))
 			return
 		}
 		require.NoError(t, err, "only that statement is undone")
@@ -116,7 +115,6 @@ func TestMariaDBEndsTheTransactionOfADeadlock(t *testing.T) {
 
 			if !swallows {
 				require.NotContains(t, g.value(t, "y"), "36")
-				require.NoError(t, g.Write(t.Context(), "a", 35, "again"), "36 was rolled back")
 				continue
 			}
 
@@ -163,7 +161,7 @@ func TestNewKeysDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-// A holder whose connection ends inside write leaves nothing, and keeps nobody out. One
+// A holder whose connection ends inside write leaves no data, and keeps no later holder out. One
 // that is paused there does, until the database ends its transaction.
 func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 	testmain.Long(t)
@@ -188,7 +186,8 @@ func TestAHolderThatStopsInsideAWrite(t *testing.T) {
 		})
 
 		require.ErrorIs(t, err, context.Canceled)
-		require.NoError(t, g.Write(t.Context(), "a", 35, "again"), "36 left nothing")
+		require.Equal(t, "old", g.value(t, "a"))
+		require.NoError(t, g.Write(t.Context(), "a", 37, "new"), "36 keeps no later holder out")
 	})
 
 	if testmain.Short(t) {

@@ -24,6 +24,8 @@ type gated struct {
 	read  string
 }
 
+const upsert = "INSERT INTO data (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value"
+
 func openGated(t *testing.T, d database) *gated {
 	t.Helper()
 	db := connect(t, d.driver, d.dsn(t))
@@ -35,7 +37,7 @@ func openGated(t *testing.T, d database) *gated {
 	require.NoError(t, gate.Create(t.Context()), "it may be there")
 	return &gated{
 		db: db, gate: gate,
-		write: d.sql("INSERT INTO data (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value"),
+		write: d.sql(upsert),
 		read:  d.sql("SELECT value FROM data WHERE name = ?"),
 	}
 }
@@ -49,6 +51,26 @@ func (g *gated) Write(ctx context.Context, key string, n uint64, value string) e
 
 func (g *gated) Read(ctx context.Context, key string) (string, error) {
 	return read(ctx, g.db, g.read, key)
+}
+
+func (g *gated) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	return g.gate.Do(ctx, key, n, updating(g.read, g.write, key, decide))
+}
+
+// updating returns a function for a gate that reads the value of key, decides, and writes it.
+func updating(query, upsert, key string, decide func(string) (string, error)) func(context.Context, *sql.Tx) error {
+	return func(ctx context.Context, tx *sql.Tx) error {
+		var old string
+		if err := tx.QueryRowContext(ctx, query, key).Scan(&old); err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		value, err := decide(old)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, upsert, key, value)
+		return err
+	}
 }
 
 // Reopen is the same database, as another process would see it.
@@ -79,9 +101,10 @@ func TestSQLAtEveryIsolation(t *testing.T) {
 
 // rows is a table whose rows have the number themselves.
 type rows struct {
-	db           *sql.DB
-	insert, read string
-	update       string
+	db             *sql.DB
+	insert, read   string
+	update, upsert string
+	gate           *fence.Column
 }
 
 func openRows(t *testing.T, d database) *rows {
@@ -97,8 +120,10 @@ func openRows(t *testing.T, d database) *rows {
 	if d.driver == "mysql" {
 		insert = "INSERT IGNORE INTO data (name, value) VALUES (?, '')"
 	}
+	gate, err := fence.NewColumn(db, "data", "name", d.marks)
+	require.NoError(t, err)
 	return &rows{db, d.sql(insert), d.sql("SELECT value FROM data WHERE name = ?"),
-		d.sql("UPDATE data SET value = ?, fence = ? WHERE name = ? AND fence <= ?")}
+		d.sql("UPDATE data SET value = ?, fence = ? WHERE name = ? AND fence <= ?"), d.sql(upsert), gate}
 }
 
 func (r *rows) Write(ctx context.Context, key string, n uint64, value string) error {
@@ -111,6 +136,13 @@ func (r *rows) Write(ctx context.Context, key string, n uint64, value string) er
 	return fence.Exec(ctx, r.db, key, n, r.update, value, int64(n), key, int64(n))
 }
 
+func (r *rows) Update(ctx context.Context, key string, n uint64, decide func(string) (string, error)) error {
+	if _, err := r.db.ExecContext(ctx, r.insert, key); err != nil {
+		return err
+	}
+	return r.gate.Do(ctx, key, n, updating(r.read, r.upsert, key, decide))
+}
+
 func (r *rows) Read(ctx context.Context, key string) (string, error) {
 	return read(ctx, r.db, r.read, key)
 }
@@ -118,7 +150,7 @@ func (r *rows) Read(ctx context.Context, key string) (string, error) {
 // Reopen is the same database, as another process would see it.
 func (r *rows) Reopen(context.Context) (fencetest.Resource, error) { return r, nil }
 
-// A table that keeps the fencing token in each row, and compares it in the UPDATE, passes the conformance tests of
+// A table that keeps the fencing token in each row, for fence.Exec and fence.Column, passes the conformance tests of
 // fencetest.
 func TestRows(t *testing.T) {
 	databases := usual()
@@ -130,7 +162,7 @@ func TestRows(t *testing.T) {
 	})
 }
 
-// A write that fails leaves nothing, the number included; a stale one says what the
+// A write that fails leaves nothing but its number; a stale one says what the
 // highest was.
 func TestSQLErrors(t *testing.T) {
 	on(t, usual(), func(t *testing.T, d database) {
@@ -144,11 +176,10 @@ func TestSQLErrors(t *testing.T) {
 		got, err := g.Read(t.Context(), "a")
 		require.NoError(t, err)
 		require.Equal(t, "kept", got)
-		require.NoError(t, g.Write(t.Context(), "a", 34, "again"), "35 was rolled back")
 		var stale *fence.StaleError
-		ok := errors.As(g.Write(t.Context(), "a", 33, "late"), &stale)
+		ok := errors.As(g.Write(t.Context(), "a", 34, "late"), &stale)
 		require.True(t, ok)
-		require.Equal(t, fence.StaleError{Key: "a", Fence: 33, Highest: 34}, *stale)
+		require.Equal(t, fence.StaleError{Key: "a", Fence: 34, Highest: 35}, *stale)
 	})
 }
 
