@@ -7,8 +7,8 @@
 //	})
 //
 // The leader holds a lock, so it has the lock's guarantee: its context is cancelled before another process can lead. A
-// paused leader may still wake up later and write. To prevent that, send the term's fencing token with every write, and
-// let the resource reject lower ones (package fence).
+// paused leader may still wake up later and write. To prevent that, send the term's fencing token with every read and
+// write, and let the resource reject lower ones (package fence).
 //
 // If the leader crashes, hangs or is cut off, another candidate takes over within the TTL plus 2 seconds, provided that
 // a quorum of the nodes votes. Without a quorum nobody leads, and nodes that lost their data vote again only after their
@@ -62,7 +62,7 @@ func New(l *redlock.Locker, name string, opts ...redlock.LockOption) *Election {
 type Term struct {
 	// Name is the name of the election.
 	Name string
-	// Fence is the term's fencing token, which is higher than that of every earlier term. Send it with the leader's writes.
+	// Fence is the term's fencing token, which is higher than that of every earlier term. Send it with the leader's reads and writes.
 	Fence redlock.Fence
 }
 
