@@ -3,10 +3,12 @@ package redlock
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -17,8 +19,11 @@ import (
 // Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
 // be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
 // is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
-// its name followed by "#*". Like [Locker.Held] and [Locker.Break], Inspect also takes the names that only package
-// redsync can lock, which have control characters or are not UTF-8.
+// its name followed by "#*".
+//
+// Inspect also finds the locks whose names have control characters or are not UTF-8, as package redsync allows. If no
+// node has a key or a waiter under such a name, or under one that begins with a byte order mark, the name is invalid:
+// "job\n" is more likely a mistake for "job" than a free lock.
 //
 // The error is that of ctx, [ErrClosed], or [ErrConfig] for an invalid name or a list of nodes that is not in force. A
 // list is not in force if one of its nodes is retired, closed by an unfinished change, or sealed for a later list or
@@ -56,7 +61,19 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 		s.Known = false
 		s.InDoubt = false
 	}
+
+	if s.isUnused() {
+		if err := checkUnmatched(ctx, "name", name); err != nil {
+			return Status{Name: name}, err
+		}
+	}
 	return s, nil
+}
+
+// isUnused reports whether a quorum has answered, and no node has a key or a waiter of the lock.
+func (s *Status) isUnused() bool {
+	hasKey := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Err == nil && n.Type != "none" })
+	return s.Known && !hasKey && len(s.Waiting) == 0
 }
 
 // Held returns the [Status] of every held lock whose name matches pattern, sorted by name. In pattern, * matches any
@@ -71,7 +88,7 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 //
 // Nodes that do not answer are skipped. If no quorum is left, the error is a *[QuorumError] with the pattern as
 // its Name. It also matches [ErrConfig] if misconfigured nodes are the cause, as for an acquire. A list of nodes that is
-// not in force is an ErrConfig, as for [Locker.Inspect].
+// not in force is an ErrConfig, as for [Locker.Inspect], and so is a pattern with stray bytes that matches nothing.
 func (l *Locker) Held(ctx context.Context, pattern string) ([]Status, error) {
 	return l.list(ctx, pattern, inspect.Names, func(s Status) bool { return s.Held })
 }
@@ -103,6 +120,10 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 	if err != nil {
 		return nil, l.majority().withKinds(err)
 	}
+
+	if len(all) == 0 {
+		return nil, checkUnmatched(ctx, "pattern", pattern)
+	}
 	return all, nil
 }
 
@@ -126,7 +147,7 @@ const maxToken = 512
 // Break returns nil if a quorum confirms that this holder does not hold the lock, whether or not it did before.
 // It returns a *[QuorumError] if another holder has the lock ([ErrHeld]) or no quorum answered ([ErrNoQuorum]). It
 // reads the seals first, and writes nothing to a list of nodes that is not in force ([ErrConfig], as for
-// [Locker.Inspect]).
+// [Locker.Inspect]). A name or a token with stray bytes that matches nothing is an ErrConfig too.
 func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err := l.checkName(name); err != nil {
 		return err
@@ -165,9 +186,19 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		}
 	}
 
-	if e.Granted >= e.Need {
+	if e.Granted < e.Need {
+		e.Nodes = all
+		return l.majority().withKinds(e)
+	}
+
+	if slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Deleted }) {
 		return nil
 	}
-	e.Nodes = all
-	return l.majority().withKinds(e)
+	if rule := diag.Stray(ctx, token); rule != "" {
+		return &ConfigError{"token", "", rule} // a reader that has the token without those bytes keeps the lock
+	}
+	if e.Held > 0 {
+		return nil // a minority has a key under the name
+	}
+	return checkUnmatched(ctx, "name", name)
 }

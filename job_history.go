@@ -245,6 +245,9 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 		s, err = marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
 		return err
 	})
+	if s.Period == nil && err == nil && len(s.Runs) == 0 {
+		return nil, checkUnmatchedJob(ctx, name)
+	}
 	if s.Period == nil {
 		return nil, l.majority().withKinds(err)
 	}
@@ -267,7 +270,7 @@ type JobStatus struct {
 
 // Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. For a lock that
 // is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun], but Job
-// also takes the names that only package redsync can lock, since those can have a crash pause.
+// refuses a name that only package redsync can lock only if it has no record, since those can have a crash pause.
 //
 // With [ErrNoQuorum], as in a quarantine, the status has the runs that the nodes which answered show. Later ones may be
 // missing, and outcomes may be out of date.
@@ -285,7 +288,17 @@ func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err != nil && !errors.Is(err, ErrNoQuorum) {
 		return JobStatus{}, err
 	}
+
+	if err == nil && job.isBlank() {
+		return job, checkUnmatchedJob(ctx, name)
+	}
 	return job, err
+}
+
+// isBlank reports whether the nodes have recorded nothing of the job.
+func (j *JobStatus) isBlank() bool {
+	isBlocked := j.PeriodLeft > 0 || j.PauseLeft > 0 || j.Crashed
+	return len(j.Runs) == 0 && !isBlocked
 }
 
 // readJob reads the run records and the crash marker of a lock.
@@ -338,6 +351,10 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 			}
 		}
 	}
+
+	if len(all) == 0 {
+		return nil, checkUnmatched(ctx, "pattern", pattern)
+	}
 	return all, nil
 }
 
@@ -355,6 +372,10 @@ type ResetResult struct {
 // Reset holds the lock while it works. It waits for the lock as [Locker.Acquire] does, with the same options and
 // errors, except that no period, tick or crash pause blocks it.
 func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (ended ResetResult, err error) {
+	if err := l.checkNativeName(name); err != nil {
+		return ended, err
+	}
+
 	// Check the list first: an acquire does not wait for the slowest node, which may be the one that is retired.
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 		return ended, err
@@ -381,5 +402,8 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 	ended = ResetResult{Period: cleared.Period, Tick: cleared.Tick, TimeZone: cleared.Zone}
 
 	ended.CrashPause, err = marker.NewCrash(l.nodes, name, bucket).Reset(ctx, lease.Token())
+	if err == nil && ended == (ResetResult{}) {
+		return ended, checkUnmatchedJob(ctx, name)
+	}
 	return ended, err
 }

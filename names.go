@@ -1,7 +1,9 @@
 package redlock
 
 import (
+	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -16,17 +18,27 @@ const (
 	maxBucket  = 512
 )
 
-// checkName rejects a name that no caller can lock, not even through package redsync. A long name is rejected rather
-// than hashed, so that an operator can always find a key by the lock's name.
+// checkLength rejects a name that is too long. It comes before anything that copies, compares or hashes a name. A long
+// name is rejected rather than hashed, so that an operator can always find a key by the lock's name.
+func checkLength(name string) error {
+	if len(name) > maxName {
+		return &ConfigError{"name", abridged(name), fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
+	}
+	return nil
+}
+
+// checkName rejects a name that no caller can lock, not even through package redsync.
 func (l *Locker) checkName(name string) error {
+	if err := checkLength(name); err != nil {
+		return err
+	}
+
 	switch {
 	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
 		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
 			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
 	case name == "":
 		return &ConfigError{"name", `""`, "must not be empty"}
-	case len(name) > maxName:
-		return &ConfigError{"name", abridged(name), fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
 	case l.settings.cacheMode && !backend.FitsLedger(name):
 		return &ConfigError{"name", abridged(name), "must have no line feed in cache mode, whose ledger cannot store one; " +
 			"remove or encode control characters, in every program that uses this lock"}
@@ -63,15 +75,33 @@ func checkPattern(pattern string) error {
 	return nil
 }
 
-// abridged returns a rejected name in quotes. Of one that is too long it returns only the beginning, and the length.
+// checkUnmatched is for a name or a pattern under which nothing was found. It rejects one with stray bytes, for which
+// "free" or an empty list would be a false answer.
+func checkUnmatched(ctx context.Context, what, arg string) error {
+	rule := diag.Stray(ctx, arg)
+	if rule == "" {
+		return nil
+	}
+	return &ConfigError{what, abridged(arg), rule + diag.ForReader("", ", or if it is meant, write --quoted "+diag.ShellWord(strconv.Quote(arg)))}
+}
+
+// checkUnmatchedJob is checkUnmatched for the name of a job, whose commands have no --quoted.
+func checkUnmatchedJob(ctx context.Context, name string) error {
+	if rule := diag.Stray(ctx, name); rule != "" {
+		return &ConfigError{"name", abridged(name), rule}
+	}
+	return nil
+}
+
+// abridged returns a rejected name in quotes. Of a long one it returns only the beginning, and the length.
 func abridged(name string) string {
-	if len(name) > maxName {
+	if len(name) > maxShownName {
 		return fmt.Sprintf("%.32q… (%d bytes)", name, len(name))
 	}
 	return fmt.Sprintf("%q", name)
 }
 
-// maxShownName is the length of the longest name that the error of a lease or a quorum shows whole.
+// maxShownName is the length of the longest name that an error shows whole.
 const maxShownName = 512
 
 // shownNames returns a name, or the comma-separated names of a multi-lock, with only the beginning of each long one.

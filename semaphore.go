@@ -31,12 +31,14 @@ type Semaphore struct {
 // semaphore reports a bad argument as a *[ConfigError].
 func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	s := &Semaphore{l: l, name: name}
-	switch {
-	case n < 1 || n > maxPermits:
+	if n < 1 || n > maxPermits {
 		s.err = &ConfigError{"semaphore", fmt.Sprintf("%.40q of %d", name, n), fmt.Sprintf("must have from 1 to %d permits", maxPermits)}
 		return s
-	case name == "":
-		s.err = l.checkNativeName(name) // the permits' names would pass, since they have a suffix
+	}
+
+	// The name is checked before it is copied for each permit.
+	s.err = l.checkNativeName(name)
+	if s.err != nil {
 		return s
 	}
 
@@ -45,7 +47,7 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 		permits[i] = name + "#" + strconv.Itoa(i)
 	}
 	s.permits = &permits
-	s.err = l.checkNativeName(permits[n-1]) // the last name is the longest
+	s.err = l.checkName(permits[n-1]) // the last name is the longest
 	return s
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -85,7 +86,7 @@ func (l *Locker) groupDigest() string { return fmt.Sprintf("%08x", fnv64(l.Group
 
 // Acquire waits for the lock on name in its group, as [Locker.Acquire] does.
 func (s *Sharded) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,7 @@ func (s *Sharded) DoAll(ctx context.Context, names []string, fn func(ctx context
 
 // AcquireShared acquires the read lock on name in its group, as [Locker.AcquireShared] does.
 func (s *Sharded) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (s *Sharded) AcquireShared(ctx context.Context, name string, opts ...LockOp
 
 // DoShared runs fn while it holds the read lock on name in its group, as [Locker.DoShared] does.
 func (s *Sharded) DoShared(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func (s *Sharded) DoShared(ctx context.Context, name string, fn func(ctx context
 
 // TryAcquire acquires the lock on name in its group if it is free, as [Locker.TryAcquire] does.
 func (s *Sharded) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +150,7 @@ func (s *Sharded) TryAcquire(ctx context.Context, name string, opts ...LockOptio
 
 // Do runs fn while it holds the lock on name in its group, as [Locker.Do] does.
 func (s *Sharded) Do(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func (s *Sharded) Do(ctx context.Context, name string, fn func(ctx context.Conte
 // Inspect returns the status of the lock on name, as [Locker.Inspect] does. It asks only the nodes of the lock's
 // group.
 func (s *Sharded) Inspect(ctx context.Context, name string) (Status, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return Status{Name: name}, err
 	}
@@ -168,7 +169,7 @@ func (s *Sharded) Inspect(ctx context.Context, name string) (Status, error) {
 
 // Job returns the last runs of the job on name in its group, as [Locker.Job] does.
 func (s *Sharded) Job(ctx context.Context, name string) (JobStatus, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return JobStatus{}, err
 	}
@@ -177,7 +178,7 @@ func (s *Sharded) Job(ctx context.Context, name string) (JobStatus, error) {
 
 // Reset ends the period and the crash pause of the lock on name in its group, as [Locker.Reset] does.
 func (s *Sharded) Reset(ctx context.Context, name string, opts ...LockOption) (ResetResult, error) {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return ResetResult{}, err
 	}
@@ -186,7 +187,7 @@ func (s *Sharded) Reset(ctx context.Context, name string, opts ...LockOption) (R
 
 // Break forcibly releases the lock on name in its group, as [Locker.Break] does.
 func (s *Sharded) Break(ctx context.Context, name, token string) error {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return err
 	}
@@ -299,26 +300,30 @@ func (s *Sharded) Health(ctx context.Context) Health {
 // Held returns the held locks of all groups, sorted by name, as [Locker.Held] does. If a group fails, it returns no
 // locks, and an error that names the group.
 func (s *Sharded) Held(ctx context.Context, pattern string) ([]Status, error) {
-	return listAll(s, func(l *Locker) ([]Status, error) { return l.Held(ctx, pattern) }, func(held Status) string { return held.Name })
+	return listAll(ctx, s, pattern, (*Locker).Held, func(held Status) string { return held.Name })
 }
 
 // Busy returns the locks of all groups that are held or have waiters, as [Locker.Busy] does. If a group fails, it
 // returns no locks, and an error that names the group.
 func (s *Sharded) Busy(ctx context.Context, pattern string) ([]Status, error) {
-	return listAll(s, func(l *Locker) ([]Status, error) { return l.Busy(ctx, pattern) }, func(busy Status) string { return busy.Name })
+	return listAll(ctx, s, pattern, (*Locker).Busy, func(busy Status) string { return busy.Name })
 }
 
 // Jobs returns the jobs of all groups, sorted by name, as [Locker.Jobs] does. A group that fails is handled as in
 // [Sharded.Held]. A job that has moved to a new group is listed once for each group that has records of it.
 func (s *Sharded) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) {
-	return listAll(s, func(l *Locker) ([]JobStatus, error) { return l.Jobs(ctx, pattern) }, func(job JobStatus) string { return job.Name })
+	return listAll(ctx, s, pattern, (*Locker).Jobs, func(job JobStatus) string { return job.Name })
 }
 
 // listAll calls list for every group at once, and returns all results sorted by name.
-func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), name func(T) string) ([]T, error) {
+func listAll[T Status | JobStatus](ctx context.Context, s *Sharded, pattern string, list func(*Locker, context.Context, string) ([]T, error), name func(T) string) ([]T, error) {
+	if err := checkPattern(pattern); err != nil {
+		return nil, err
+	}
+
 	each := make([][]T, len(s.groups))
 	err := s.all(func(i int, l *Locker) (err error) {
-		each[i], err = list(l)
+		each[i], err = list(l, diag.Verbatim(ctx), pattern) // the matches may all be in another group
 		return err
 	})
 	if err != nil {
@@ -326,6 +331,10 @@ func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), 
 	}
 
 	all := slices.Concat(each...)
+	if len(all) == 0 {
+		return nil, checkUnmatched(ctx, "pattern", pattern)
+	}
+
 	slices.SortStableFunc(all, func(a, b T) int { return strings.Compare(name(a), name(b)) })
 	return all, nil
 }
@@ -439,7 +448,7 @@ func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
 
 // AskFor asks the holder of the lock on name in its group to release it, as [Locker.AskFor] does.
 func (s *Sharded) AskFor(ctx context.Context, name string) error {
-	l, err := s.Group(name)
+	l, err := s.groupOfLock(name)
 	if err != nil {
 		return err
 	}

@@ -19,18 +19,31 @@ func (s *Sharded) Group(name string) (*Locker, error) {
 	return s.groups[s.groupIndex(name)], nil
 }
 
+// groupOfLock is Group for the name of a lock, whose length has a limit.
+func (s *Sharded) groupOfLock(name string) (*Locker, error) {
+	if err := checkLength(name); err != nil {
+		return nil, err
+	}
+	return s.Group(name)
+}
+
 // groupOf returns the group that all names belong to, or an error if they span groups. If names is empty it returns an
 // arbitrary group, whose AcquireAll reports that error.
 func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	if s.err != nil || len(names) == 0 {
 		return s.Group("")
 	}
+	for _, name := range names {
+		if err := checkLength(name); err != nil {
+			return nil, err
+		}
+	}
 
 	// A lock that is acquired in another group than its own would not exclude the callers that acquire it alone.
 	home := s.groupIndex(names[0])
 	for _, name := range names[1:] {
 		if other := s.groupIndex(name); other != home { //mutant:AnyGroup false
-			return nil, &ConfigError{"names", fmt.Sprintf("%q in group %d and %q in group %d", names[0], home, name, other),
+			return nil, &ConfigError{"names", fmt.Sprintf("%s in group %d and %s in group %d", abridged(names[0]), home, abridged(name), other),
 				"are in different groups, and a lease cannot span groups; lock them one by one, or always through the same group (Sharded.Group)"}
 		}
 	}
@@ -39,7 +52,7 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 
 // groupIndex returns the index of the group that name belongs to.
 func (s *Sharded) groupIndex(name string) (best int) {
-	for i := range s.groups {
+	for i := 1; i < len(s.groups); i++ {
 		if shardWeight(s.seeds[i], name) > shardWeight(s.seeds[best], name) {
 			best = i
 		}

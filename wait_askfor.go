@@ -21,8 +21,8 @@ import (
 // node timeouts, so ask only for a lock that you will acquire.
 //
 // For a lock that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error
-// is a *[QuorumError] that matches [ErrNoQuorum]. A list of nodes that is not in force is an [ErrConfig], as for
-// [Locker.Inspect].
+// is a *[QuorumError] that matches [ErrNoQuorum]. An invalid name, or a list of nodes that is not in force, is an
+// [ErrConfig], as for [Locker.Inspect].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
 	bucket := l.settings.lock.bucket
 	token, err := l.holderOf(ctx, name, bucket)

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -109,8 +111,11 @@ func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) e
 	defer cancel()
 	defer context.AfterFunc(r.open, cancel)()
 
-	if err := r.checkKeys(ctx, k, m.name); errors.Is(err, redlock.ErrConfig) {
-		return err // what else is wrong, f finds out
+	// checkKeys would send a name to the servers that f refuses for its length.
+	if len(m.name) <= backend.MaxName {
+		if err := r.checkKeys(ctx, k, m.name); errors.Is(err, redlock.ErrConfig) {
+			return err // what else is wrong, f finds out
+		}
 	}
 
 	err = f(ctx, k)
@@ -198,7 +203,7 @@ func needsRelease(lease *redlock.Lease, ended error) bool {
 // free deletes the keys that have the value, and returns the lock's previous state.
 func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status, error) {
 	ctx = context.WithoutCancel(ctx) // Unlock works even if its context is done
-	found, err := k.locker.Inspect(ctx, m.name)
+	found, err := m.inspect(ctx, k)
 	if err != nil {
 		return found, err
 	}
@@ -208,7 +213,7 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 		// Without a quorum of answers, the lock may still stand on the servers that were silent.
 		mayHaveIt := node.Err != nil && !hasQuorum
 		if node.Token == value || mayHaveIt {
-			err = k.locker.Break(ctx, m.name, value)
+			err = k.locker.Break(diag.Verbatim(ctx), m.name, value)
 			if errors.Is(err, redlock.ErrHeld) {
 				err = nil // another holder has the lock, so this mutex does not
 			}
@@ -216,6 +221,11 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 		}
 	}
 	return found, err
+}
+
+// inspect returns the state of the lock. A mutex means each byte of its name, so that one is free if nothing has it.
+func (m *Mutex) inspect(ctx context.Context, k *link) (redlock.Status, error) {
+	return k.locker.Inspect(diag.Verbatim(ctx), m.name)
 }
 
 // wasTaken reports whether a lease has ended because the servers no longer had its key. The Extend that found this
@@ -263,7 +273,7 @@ func (m *Mutex) doubtRefusal(ctx context.Context, k *link, err error) error {
 	}
 
 	// The round has ended before all servers had answered, and a read waits for them.
-	found, readErr := k.locker.Inspect(ctx, m.name)
+	found, readErr := m.inspect(ctx, k)
 	if readErr == nil && found.Token != m.Value() {
 		return k.doubt(found, m.Value())
 	}
@@ -352,7 +362,7 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 			}
 		}
 
-		found, err := k.locker.Inspect(ctx, m.name)
+		found, err := m.inspect(ctx, k)
 		valid = found.Held && found.Token == value
 		switch {
 		case err != nil || valid || found.Known:

@@ -53,6 +53,10 @@ func requireLockable(t *testing.T, holder, rival *redlock.Locker, names []string
 		succeeds(t)(byValue().Extend())
 		succeeds(t)(byValue().Unlock())
 
+		valid, err := byValue().Valid()
+		require.NoError(t, err, "the name is meant, although nothing is stored under it")
+		require.False(t, valid)
+
 		require.NoError(t, next.Lock())
 		succeeds(t)(next.Unlock())
 	}

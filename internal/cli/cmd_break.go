@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // breakCmd releases a lock on behalf of one holder.
@@ -47,26 +48,23 @@ func (c *breakCmd) Run(a *app) error {
 
 	// Break also returns nil for a token that no node has, so compare the states before and after to see what it did.
 	// Call Break even for such a token: a holder whose keys were lost must not write them again.
-	before, err := l.Inspect(a.ctx, c.Name)
+	before, err := l.Inspect(c.verbatim(a.ctx), c.Name)
 	if err != nil {
 		return err
 	}
 
-	if isUnused(before) {
-		if err := c.refuseControlCharacters("name", c.Name); err != nil {
-			return err
-		}
+	if before.Known && !before.Held {
 		c.hintAtQuoting(a, c.Name)
 	}
 
-	breakErr := l.Break(a.ctx, c.Name, c.Token)
+	breakErr := l.Break(c.verbatim(a.ctx), c.Name, c.Token)
 	if errors.Is(breakErr, redlock.ErrNoQuorum) {
 		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(breakErr).Text), breakErr}
 	} else if breakErr != nil && !errors.Is(breakErr, redlock.ErrHeld) {
 		return breakErr
 	}
 
-	after, err := l.Inspect(a.ctx, c.Name)
+	after, err := l.Inspect(diag.Verbatim(a.ctx), c.Name) // the first read has accepted the name
 	if err != nil {
 		return err
 	}

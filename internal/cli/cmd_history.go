@@ -126,11 +126,6 @@ func ticks(n int) string {
 
 // Run is called by kong to execute the command.
 func (c *historyCmd) Run(a *app) error {
-	// Locker.Job accepts any name, since inspect needs that. A job's name is always text, so this one is a mistake.
-	if !diag.IsText(c.Name) {
-		return diag.Wrong("name", diag.AsText(c.Name), diag.TextRule)
-	}
-
 	l, err := a.observer()
 	if err != nil {
 		return err
@@ -257,20 +252,13 @@ func (a *app) printObstacles(job *jobJSON) {
 
 // listJobs implements ls --jobs.
 func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
-	all, err := l.Jobs(a.ctx, c.Pattern)
+	all, err := l.Jobs(c.verbatim(a.ctx), c.Pattern)
 	if err != nil {
 		return err
 	}
 	unknown, err := a.unlessQuorumVotes(l, "too few nodes vote to tell which jobs have run")
 	if err != nil {
 		return err
-	}
-
-	// A stray control character in the pattern may be why nothing matches.
-	if len(all) == 0 && unknown == nil {
-		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
-			return err
-		}
 	}
 
 	jobs := make([]jobJSON, 0, len(all))

@@ -66,30 +66,34 @@ func (c *inspectCmd) Run(a *app) error {
 	}
 	defer l.Close()
 
-	s, err := l.Inspect(a.ctx, c.Name)
+	// The holder is worth showing even if the job's records cannot be read. A name that has records is meant, whatever its bytes.
+	ctx := c.verbatim(a.ctx)
+	job, err := l.Job(ctx, c.Name)
+	hasRecords := len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed
+	showsJob := err == nil && hasRecords
+	if showsJob {
+		ctx = diag.Verbatim(ctx)
+	}
+
+	s, err := l.Inspect(ctx, c.Name)
 	if err != nil {
 		return err
 	}
-	out := describe(s)
 
-	// The holder is worth showing even if the job's records cannot be read.
+	out := describe(s)
 	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil {
 		out.Run = &runJSON{Label: run.Label, Left: run.Left.Round(time.Second).String(), LeftMS: millis(run.Left)}
 		if !run.Since.IsZero() {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
 		}
 	}
-	job, err := l.Job(a.ctx, c.Name)
-	hasRecords := len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed
-	if err == nil && hasRecords {
+	if showsJob {
 		out.Job = pointerTo(jobOf(job, 1))
 	}
 
-	// If nothing at all was found, the name may have been pasted wrongly.
-	if isUnused(s) && out.Run == nil && out.Job == nil {
-		if err := c.refuseControlCharacters("name", c.Name); err != nil {
-			return err
-		}
+	// If nothing was found, the name may have been pasted wrongly.
+	isFree := s.Known && !s.Held
+	if isFree && out.Run == nil && out.Job == nil {
 		c.hintAtQuoting(a, c.Name)
 	}
 

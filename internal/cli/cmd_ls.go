@@ -69,20 +69,13 @@ func (c *lsCmd) Run(a *app) error {
 		return c.listJobs(a, l)
 	}
 
-	all, inDoubt, err := nodeset.CommandAPIOf(l).Busy(a.ctx, c.Pattern)
+	all, inDoubt, err := nodeset.CommandAPIOf(l).Busy(c.verbatim(a.ctx), c.Pattern)
 	if err != nil {
 		return err
 	}
 	unknown, err := a.unlessQuorumVotes(l, tooFewVote)
 	if err != nil {
 		return err
-	}
-
-	// A stray control character in the pattern may be why nothing matches.
-	if len(all) == 0 && unknown == nil {
-		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
-			return err
-		}
 	}
 
 	switch now := time.Now(); {

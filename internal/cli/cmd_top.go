@@ -94,8 +94,9 @@ func (c *topCmd) Run(a *app) error {
 
 	var seen holderCounter
 	var prefixNote []string
+	reading := c.verbatim(ctx)
 	for i := 1; ; i++ {
-		now := c.poll(ctx, l, &seen)
+		now := c.poll(reading, l, &seen)
 
 		// Wrong settings end top. An outage does not, since the user wants to watch it.
 		if errors.Is(now.err, redlock.ErrConfig) && !errors.Is(now.err, redlock.ErrNoQuorum) {
@@ -105,12 +106,7 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 
-		foundNothing := now.err == nil && now.isReadable && len(now.locks)+len(now.inDoubt) == 0
-		if i == 1 && foundNothing {
-			if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
-				return err
-			}
-		}
+		reading = diag.Verbatim(ctx) // only the first poll may refuse the pattern: the locks that it matches come and go
 
 		if screen != nil {
 			a.tellPrefixes(func(text string) { prefixNote = wrap("warning: ", text, a.proseWidth()) })

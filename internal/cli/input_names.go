@@ -1,13 +1,11 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
-	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
@@ -38,23 +36,13 @@ func (q quoting) unquote(arg *string) error {
 	return nil
 }
 
-// refuseControlCharacters is called for an argument under which nothing was found. It returns an error if arg has a raw
-// control character, since "free" would mislead a script that has read the name of a held lock together with its line
-// end.
-func (q quoting) refuseControlCharacters(what, arg string) error {
+// verbatim returns the context for the calls that take the argument. With the flag, the Locker takes its bytes as meant,
+// also if it finds nothing under them.
+func (q quoting) verbatim(ctx context.Context) context.Context {
 	if q.Quoted {
-		return nil
+		return diag.Verbatim(ctx)
 	}
-
-	// Search from the end, where a stray line end would be.
-	for _, r := range slices.Backward([]rune(arg)) {
-		if unicode.IsControl(r) {
-			literal := strconv.Quote(arg)
-			return diag.Wrong(what, literal, fmt.Sprintf("matches nothing, and has control characters; remove the stray %q, "+
-				"or if it is meant, write --quoted %s", r, shellWord(literal)))
-		}
-	}
-	return nil
+	return ctx
 }
 
 // hintAtQuoting is for a name under which nothing was found. It prints a notice if name looks like what ls shows for
@@ -70,12 +58,6 @@ func (q quoting) hintAtQuoting(a *app, name string) {
 	if meant, err := strconv.Unquote(literal); err == nil && quotedName(meant) == literal {
 		fmt.Fprintln(a.stderr, "redlock: notice: quotes and backslashes were taken as part of the name; if you copied it from ls, write --quoted", shellWord(literal))
 	}
-}
-
-// isUnused reports whether a quorum has answered, and no node has a key or a waiter of the lock.
-func isUnused(s redlock.Status) bool {
-	hasKey := slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Err == nil && n.Type != "none" })
-	return s.Known && !hasKey && len(s.Waiting) == 0
 }
 
 // quotedName returns the JSON field name_quoted, which is "" for a name that is text.

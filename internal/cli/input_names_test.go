@@ -82,6 +82,7 @@ func TestARawControlCharacterIsRefusedUnlessALockHasIt(t *testing.T) {
 		require.Zero(t, with("a\tb").code, command)
 	}
 	require.Equal(t, exitConfig, call(t, f.env, "history", "backup\r").code)
+	require.Equal(t, exitConfig, call(t, f.env, "inspect", "\ufeffbackup").code)
 	require.Equal(t, exitConfig, call(t, f.env, "ls", "--jobs", "backup\r").code)
 
 	require.NoError(t, redistest.Admin(t, f.servers[0]).Set(t.Context(), "lock:left\r", "t", time.Minute).Err())

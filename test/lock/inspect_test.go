@@ -130,12 +130,6 @@ func TestHeld_LeavesOutWhatTheUserMayNotRead(t *testing.T) {
 	})
 }
 
-func TestLastRun_RefusesAStrayLineEnd(t *testing.T) {
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
-		require.ErrorIs(t, errOf(w.connected().LastRun(t.Context(), "backup\r")), redlock.ErrConfig)
-	})
-}
-
 func TestHeld_MatchesAnyBytes(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		l, stars := w.connected(), strings.Repeat("*", 4096)

@@ -18,12 +18,14 @@ const Prefix = "prefix"
 // DefaultPrefix is the key prefix of a client that sets none.
 const DefaultPrefix = "lock:"
 
+const maxPrefix = 128
+
 // PrefixRule says what [IsValidPrefix] requires.
 const PrefixRule = "must be at most 128 bytes of UTF-8 without control characters"
 
 // IsValidPrefix reports whether a Locker takes the key prefix.
 func IsValidPrefix(prefix string) bool {
-	return len(prefix) <= 128 && diag.IsText(prefix)
+	return len(prefix) <= maxPrefix && diag.IsText(prefix)
 }
 
 // PrefixError reports a prefix from the environment that is empty, or looks like an accident of an env file or a template.
@@ -92,6 +94,9 @@ var prefixAccidents = []struct {
 func checkPrefix(value string) error {
 	if value == "" {
 		return &PrefixError{}
+	}
+	if len(value) > maxPrefix {
+		return nil // the Locker refuses it, without repeating it
 	}
 
 	for _, l := range prefixAccidents {

@@ -40,16 +40,26 @@ func (t *Ticket) Text() string {
 	return TicketKind + base64.RawURLEncoding.EncodeToString(append(sum[:TicketSum], data...))
 }
 
+// maxTicket bounds the text of a ticket. The longest is about a third of that, if JSON escapes each byte of its names.
+const maxTicket = 128 << 10
+
 // ReadTicket decodes the result of [Ticket.Text].
 func ReadTicket(text string) (*Ticket, error) {
-	t := &Ticket{}
-	data, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, TicketKind))
-	if err == nil && strings.HasPrefix(text, TicketKind) && len(data) > TicketSum {
-		sum := sha256.Sum256(data[TicketSum:])
-		if string(sum[:TicketSum]) == string(data[:TicketSum]) && json.Unmarshal(data[TicketSum:], t) == nil {
-			return t, nil
-		}
+	corrupted := diag.Wrong("ticket", "", "is truncated or corrupted; pass it on exactly as Lease.Ticket returned it")
+	encoded, isTicket := strings.CutPrefix(text, TicketKind)
+	if !isTicket || len(text) > maxTicket {
+		return nil, corrupted
 	}
 
-	return nil, diag.Wrong("ticket", "", "is truncated or corrupted; pass it on exactly as Lease.Ticket returned it")
+	data, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || len(data) <= TicketSum {
+		return nil, corrupted
+	}
+
+	t := &Ticket{}
+	sum := sha256.Sum256(data[TicketSum:])
+	if string(sum[:TicketSum]) != string(data[:TicketSum]) || json.Unmarshal(data[TicketSum:], t) != nil {
+		return nil, corrupted
+	}
+	return t, nil
 }

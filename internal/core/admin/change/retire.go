@@ -1,7 +1,6 @@
 package change
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -16,15 +15,5 @@ func (p *participant) retireStep() string {
 	address, _, _ := strings.Cut(p.set.Names[p.voter().Config().Index], "#")
 
 	// Without the prefix the command might retire another application's locks on that server.
-	return diag.ForReader("Locker.Retire", "adding TLS and a password if it needs them: redlock init --retire "+shellWord(address)+" --prefix "+shellWord(p.set.Prefix))
-}
-
-var plainWord = regexp.MustCompile(`^[\w+,./:=@-]+$`)
-
-// shellWord quotes text if a shell would not read it as one word.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return diag.ForReader("Locker.Retire", "adding TLS and a password if it needs them: redlock init --retire "+diag.ShellWord(address)+" --prefix "+diag.ShellWord(p.set.Prefix))
 }
