@@ -119,6 +119,9 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	// The fencing counter must outlast the keys and a quarantine, since a node without it falls back on its clock.
 	if opts.fencing {
 		s.AskForFence(n, l.nodes.Deployment.Quarantine)
+		if !l.nodes.Deployment.HasQuarantine() {
+			s.Fence.AllowSkips()
+		}
 		if opts.fair {
 			s.Fence.Block = 1 // a fair lease is never handed over, so it needs only one fencing token
 		}

@@ -26,7 +26,7 @@ var offPath = []mutant.Mutant{
 	"SilentIsCalm", "UnlockAtQuorum", "LedgerStays", "RaceUnawaitedRelease",
 
 	// A lease is lost, or a client gets none.
-	"SlowRepair", "ColdLedger", "MisledForGood", "NoSpread",
+	"SlowRepair", "ColdLedger", "MisledForGood", "NoSpread", "NoRoomToSkip",
 	"HastyBurial", "NobodyGoesOn", "AllGoOn", "FightsReservations",
 
 	// A waiter is late, or out of turn.
@@ -36,6 +36,7 @@ var offPath = []mutant.Mutant{
 
 	// A fencing token falls.
 	"NoWriteBack", "LoneWriteBack", "AnyFence", "BlockStart", "CountersStay", "ShortCopy", "SlowClocks", "FarCopy", "EvictedCounterMoved",
+	"NoSkip", "StillFloor",
 
 	// A job runs twice in a row or not at all, or its crash pause is wrong.
 	"UnjudgedRecord", "EarlierTick", "OutwaitedPeriod", "TickAhead", "UndoOnce", "UndoNeedsLock", "LateRecord", "BlindUndo",

@@ -20,8 +20,9 @@ const usualNodes = 5
 // Attempt holds the fencing state of an attempt, and of the lease that results from it.
 type Attempt struct {
 	token.Proposal
-	nodes []answer
-	votes []vote.Vote // the result of Votes
+	clockLimit int64 // how far a node's clock may be from the median, in µs
+	nodes      []answer
+	votes      []vote.Vote // the result of Votes
 }
 
 // answer is one node's answer to the attempt.
@@ -30,16 +31,19 @@ type answer struct {
 	known bool      // the node reported its clock
 	clock int64     // the node's TIME minus our monotonic clock, in µs
 	end   int64     // the end of the block that the node granted; 0 for none
+	floor int64     // the lowest token that may be drawn from the node (skip.go)
 }
 
 // NewAttempt begins an attempt that asks n nodes for a block of numbers. q is the quarantine.
 func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
 	// Renewals do not extend the counter. Its factor of ten is a choice: a longer life costs memory for each name, and
-	// a shorter one leaves the order of the tokens to the clocks sooner. Two clocks within Limit of the median are at
+	// a shorter one leaves the order of the tokens to the clocks sooner. Two clocks within limit of the median are at
 	// most half a quarantine apart.
+	limit := q.Microseconds() / 4
 	return Attempt{
-		Proposal: token.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: q.Microseconds() / 4},
-		nodes:    make([]answer, n), votes: make([]vote.Vote, n),
+		Proposal:   token.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: limit},
+		clockLimit: limit,
+		nodes:      make([]answer, n), votes: make([]vote.Vote, n),
 	}
 }
 
@@ -72,6 +76,7 @@ func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *trust.Answer) {
 			n.known = true
 			n.clock = a.Clock
 			n.end = a.Reply.Fence
+			n.floor = floorOf(a)
 		}
 	}
 }
@@ -111,8 +116,23 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 }
 
 // ChooseBlock sets f.Value to the end of the block of a successful round, and reports whether at least need nodes
-// returned that same end. If not, f.Value is the highest end, and has to be written back.
-func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
+// store that end. If not, it has to be written back.
+func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) (isStored bool) {
+	isStored = f.chooseGranted(votes, need)
+
+	// A master that one of these nodes has replaced may have given the numbers below its floor.
+	for i := range f.nodes {
+		if end := f.nodes[i].floor + f.Block - 1; votes[i] == vote.Granted && end > f.Value {
+			f.Value = end
+			isStored = false
+		}
+	}
+	return isStored
+}
+
+// chooseGranted sets f.Value to the end that at least need nodes returned, and reports whether there is one. If not,
+// f.Value is the highest end.
+func (f *Attempt) chooseGranted(votes []vote.Vote, need int) bool {
 	for i := range f.nodes {
 		if votes[i] != vote.Granted || f.nodes[i].end == 0 {
 			continue

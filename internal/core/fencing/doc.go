@@ -8,7 +8,8 @@
 //  3. [Attempt.ChooseBlock] chooses the block. Unless a majority returned that block, the Locker writes it back to a
 //     majority in a second round.
 //
-// So every block is stored on a majority before it is used, and any later majority includes a node that has it.
+// So every block is stored on a majority before it is used, and any later majority includes a node that has it. If that
+// node has lost it, a quarantine lets the node's clock pass the block. Best effort has none, and skips ahead instead (skip.go).
 //
 // A block has one number for the winner, and one for each hand-over.
 //

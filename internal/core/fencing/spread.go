@@ -12,8 +12,9 @@ import (
 
 // This file finds the nodes whose clock or counter is too far from the others', for Attempt.Votes. A node that has lost
 // its counter continues from its clock, so fencing tokens rise only while the clocks and the counters are close
-// together. Both count in µs, and may differ from their medians by Attempt.Limit, a quarter of the quarantine. A node's
-// counter is the end of the block that it has granted, and end is 0 if it has granted none.
+// together. Both count in µs, and may differ from their medians by a quarter of the quarantine; with best effort a counter
+// may differ by a skip more. A node's counter is the end of the block that it has granted, and end is 0 if it has
+// granted none.
 
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")
@@ -39,15 +40,15 @@ func (f *Attempt) medians() (clock, end int64) {
 	// could lose its vote.
 	ends := make([]int64, 0, usualNodes)
 	for i := range f.nodes {
-		if n := &f.nodes[i]; n.end > 0 && f.isNear(n.clock-clock) {
+		if n := &f.nodes[i]; n.end > 0 && isWithin(n.clock-clock, f.clockLimit) {
 			ends = append(ends, n.end)
 		}
 	}
 	return clock, median(ends)
 }
 
-// isNear reports whether a distance from a median is within the limit for fencing.
-func (f *Attempt) isNear(by int64) bool { return max(by, -by) <= f.Limit }
+// isWithin reports whether a distance from a median, to either side, is at most limit.
+func isWithin(by, limit int64) bool { return max(by, -by) <= limit }
 
 // median sorts the numbers and returns their median, which for an even count is the mean of the middle two.
 func median(of []int64) int64 {
@@ -63,11 +64,11 @@ func median(of []int64) int64 {
 // checkSpread returns why the vote of n does not count, given the two medians, or nil if it counts.
 func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 	for _, d := range [...]struct {
-		by   int64
-		what string
-	}{{n.clock - clock, "clock"}, {n.end - end, "counter"}} {
-		if !f.isNear(d.by) {
-			return &spreadError{what: d.what, by: micros(d.by), limit: micros(f.Limit), key: f.Key}
+		by, limit int64
+		what      string
+	}{{n.clock - clock, f.clockLimit, "clock"}, {n.end - end, f.Limit, "counter"}} {
+		if !isWithin(d.by, d.limit) {
+			return &spreadError{what: d.what, by: micros(d.by), limit: micros(d.limit), key: f.Key}
 		}
 	}
 	return nil

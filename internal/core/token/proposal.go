@@ -17,6 +17,6 @@ type Proposal struct {
 	Keep    time.Duration // TTL of the counter
 	Block   int64         // how many tokens the grant reserves; 1 unless the lease can be handed over
 	Propose int64         // the proposed token, in µs; 0 for none
-	Limit   int64         // how far a node's clock or counter may be from the median, in µs: a quarter of the quarantine
+	Limit   int64         // how far a counter may be from the median, or be raised above its node's clock, in µs
 	Value   int64         // the end of the block that was won; set before any Raise is sent
 }

@@ -21,6 +21,7 @@ type Answer struct {
 	Left        time.Duration  // remaining quarantine of the node, or zero
 	Quarantined bool           // the node is in quarantine
 	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
+	LostAt      time.Duration  // for an acquire with best effort: when the node was last found to have lost locks; 0 for never
 	Reply       *backend.Reply // the node's reply; nil if there was none
 	OldMaster   vote.OldMaster // for vote.ErrOldMaster
 
@@ -55,6 +56,7 @@ func (n *State) Answer(v *Verdict, q Request, r *backend.Reply, broken error, no
 		if r.Time > 0 {
 			a.Clock = n.readTime(r.Time, v.sent, now)
 		}
+		a.LostAt = v.lostAt
 		v.judgeAcquire(&a)
 	case backend.Extend:
 		if r.Code == backend.Stale { // it has missed its deadline, so our estimate of the node's clock may be off

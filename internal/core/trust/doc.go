@@ -53,6 +53,6 @@
 //     (address.go). A5 in docs/assumptions.md has a table of these cases.
 //
 // Everything else shortens a quarantine, or lets a renewal count during one, and needs a proof: origin.go, spared.go,
-// inquiry.go and predecessor.go. Best effort has no quarantine, so a node is sealed again and keeps voting. Test mode has no
-// seal either (testmode.go).
+// inquiry.go and predecessor.go. Best effort has no quarantine, so a node is sealed again and keeps voting; its answers
+// tell package fencing when that was. Test mode has no seal either (testmode.go).
 package trust

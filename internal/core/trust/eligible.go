@@ -28,7 +28,8 @@ type Verdict struct {
 	renews           bool // extends count although !ok: only the seals of retired nodes block the votes
 	oldMasterStopped bool // no replaced master grants locks during this quarantine
 
-	sent clock.Instant // when the batch was sent
+	sent   clock.Instant // when the batch was sent
+	lostAt time.Duration // for Answer.LostAt
 }
 
 // Counts reports whether the answers in the batch count as votes.
@@ -114,6 +115,7 @@ func (n *State) judgeCheck(b Batch, now clock.Moment) (s Verdict, read bool) {
 	}
 
 	s = n.readSeal(r, now)
+	s.lostAt = n.lostAt(r) //mutant:NoLossSeen skip
 	if err := n.members.ForeignError(); err != nil {
 		// A foreign seal on any node invalidates the votes of all nodes (promise P2).
 		return Verdict{vote: vote.Foreign, err: err, renews: s.ok && n.members.allowsRenewals()}, true

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"math"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -148,6 +149,20 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) Verdict {
 		return Verdict{ok: true}
 	}
 	return n.readOwnSeal(got, r, before, now)
+}
+
+// lostAt returns [Answer.LostAt] for a check that readSeal has read. Other modes have waited their losses out.
+func (n *State) lostAt(r *backend.Reply) time.Duration {
+	if n.settings.Mode != seal.BestEffort {
+		return 0
+	}
+
+	// The loss has no date until its seal is written, so it may be as late as any.
+	if n.newSeal.needed { //mutant:SkipsWhenSealed false
+		return math.MaxInt64
+	}
+	got, _ := seal.Parse(r.Seal)
+	return got.At
 }
 
 // readOwnSeal evaluates the quarantine of a node whose seal is valid. before is the time of the previous read.
