@@ -173,11 +173,23 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if q.isHeld() {
 		return
 	}
-	for _, err := range q.Nodes.WrappedErrors() {
-		if errors.Is(err, ErrQuarantined) { // one node stands for all, since they mostly have the same reason
-			r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond), "error", err)
-			return
-		}
+	r.logQuarantine(q)
+}
+
+// logQuarantine logs why the nodes of q grant no lock. One node stands for all, since they mostly have the same reason.
+func (r *request) logQuarantine(q *QuorumError) {
+	left := q.RetryAfter.Round(100 * time.Millisecond)
+	errs := q.Nodes.WrappedErrors()
+
+	// This is the first message that a newcomer reads, so it has none of the lock's terms.
+	if slices.ContainsFunc(errs, diag.LooksNew) {
+		r.l.log.Warn("new", "redlock: Redis is new or has lost its data, so it grants no lock yet; this ends by itself, and a call that waits then goes on",
+			"name", r.name, "for", left, "do", r.l.nodes.Deployment.Reader.OwnMachine())
+		return
+	}
+
+	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrQuarantined) }); i >= 0 {
+		r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine", "name", r.name, "for", left, "error", errs[i])
 	}
 }
 

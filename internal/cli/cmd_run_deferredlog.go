@@ -15,7 +15,7 @@ const (
 
 // outageWarnings are prefixes of the warnings that every host would log alike, and that do not indicate a wrong setup.
 var outageWarnings = []string{
-	noVoteWarning, "no quorum while nodes are in quarantine", "a call waits for a quorum",
+	noVoteWarning, "no quorum while nodes are in quarantine", "Redis is new or has lost its data", "a call waits for a quorum",
 	"a node has lost its data", "a node may have lost data", votesAgainWarning,
 }
 

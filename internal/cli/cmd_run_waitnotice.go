@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file tells the user of run or elect why a wait for the lock is taking long: who holds it, or which nodes do not
@@ -90,7 +91,11 @@ func inspectOtherHolder(ctx context.Context, l *redlock.Locker, name, label stri
 
 // holderOf returns a clause that says who holds a lock, or why it is unavailable. It is "" if s shows neither.
 func holderOf(s redlock.Status) string {
-	if !s.Known {
+	looksNew := slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return diag.LooksNew(n.Err) })
+	switch {
+	case !s.Known && looksNew:
+		return heldBy(s) + ": Redis is new or has lost its data; this ends by itself"
+	case !s.Known:
 		return heldBy(s) + ": too few nodes vote: " + votes(s.Nodes).String()
 	}
 	return heldBy(s)

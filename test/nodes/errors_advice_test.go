@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -42,6 +43,31 @@ func TestNewNodesAdviseTheTestModeOnceAndNeverInit(t *testing.T) {
 		}
 		locksAtOnce(t, nodes.NewLocker(t, locktest.NoLog, redlock.WithUnsafeTestMode()))
 	})
+}
+
+// The advice is followed after the program has waited, and long after, when the test mode alone would be refused.
+func TestNewNodesLogThatTheWaitEndsAndHowADeveloperSkipsIt(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			nodes := redlocktest.NewNodes(n)
+			first := nodes.NewLocker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+			require.NoError(t, first.Do(t.Context(), "x", context.Cause))
+			time.Sleep(2 * time.Hour)
+			require.NoError(t, first.Close())
+
+			require.Regexp(t, `this ends by itself, and a call that waits then goes on.*own machine, and never in production, `+
+				`skip the wait with WithUnsafeTestMode\(\) and an unused WithKeyPrefix`, log.String())
+			if n == 1 { // of several nodes, some may answer before it is known that all are new
+				require.NotRegexp(t, "quorum|quarantine|seal", log.String())
+			}
+
+			alone := nodes.NewLocker(t, locktest.NoLog, redlock.WithUnsafeTestMode())
+			require.ErrorIs(t, alone.Do(t.Context(), "x", context.Cause), redlock.ErrConfig)
+			advised := nodes.NewLocker(t, locktest.NoLog, redlock.WithUnsafeTestMode(), redlock.WithKeyPrefix("dev:"))
+			require.NoError(t, advised.Do(t.Context(), "x", context.Cause, redlock.WithWait(0)))
+		})
+	}
 }
 
 func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {

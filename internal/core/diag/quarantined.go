@@ -3,6 +3,8 @@ package diag
 import (
 	"fmt"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Quarantined is the error of a node that does not vote because it is in quarantine.
@@ -11,6 +13,7 @@ type Quarantined struct {
 	Why      string
 	Do       string // the next step, if there is another than to wait
 	Evicted  bool   // the cause is an eviction, which a full cache repeats before the quarantine ends
+	LooksNew bool   // no node shows earlier use, and nothing keeps the quarantine from ending
 	Unsealed error  // why the new seal, which starts the quarantine, could not be written
 }
 
@@ -42,3 +45,9 @@ func (e *Quarantined) Is(target error) bool { return target == ErrQuarantined }
 
 // Unwrap returns the error that prevented writing the seal, if any.
 func (e *Quarantined) Unwrap() error { return e.Unsealed }
+
+// LooksNew reports whether err is that of a node whose quarantine [Quarantined.LooksNew].
+func LooksNew(err error) bool {
+	q, ok := errtype.As[*Quarantined](err)
+	return ok && q.LooksNew
+}

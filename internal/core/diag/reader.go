@@ -55,6 +55,16 @@ func (r Reader) TestMode() string {
 	return ForReader("WithUnsafeTestMode()", "--unsafe-test-mode")
 }
 
+// OwnMachine returns the advice on how a developer skips the wait for a new server. The test mode refuses a prefix that
+// has been used without it, as by the program that shows this advice, so it names another.
+func (r Reader) OwnMachine() string {
+	how := ForReader("WithUnsafeTestMode() and an unused WithKeyPrefix", "--unsafe-test-mode and an unused --prefix")
+	if r.Redsync {
+		how = r.TestMode() + " and an unused database"
+	}
+	return "nothing; on a developer's own machine, and never in production, skip the wait with " + how
+}
+
 // TestModeOff is the step that turns the unsafe test mode off. An option, a flag or a variable may have turned it
 // on, and the variable is the one that a reader overlooks.
 const TestModeOff = "turn the test mode off (look for REDLOCK_UNSAFE_TEST_MODE in the environment, too)"

@@ -112,6 +112,10 @@ func (n *State) endQuarantine() {
 // quarantined returns the verdict on a node whose quarantine lasts for left, with the error for the callers.
 func (n *State) quarantined(left time.Duration, why string) Verdict {
 	why, do := n.explain(why)
+	looksNew := n.looksNew(why, do)
+	if looksNew && diag.IsReadInTest() {
+		do = "wait, or in tests only, skip the wait with " + n.settings.Reader.TestMode()
+	}
 
 	// The quarantine begins only with the new seal, so the error also says what keeps that from being written.
 	unsealed := n.sealing.err
@@ -119,7 +123,9 @@ func (n *State) quarantined(left time.Duration, why string) Verdict {
 		unsealed = n.members.unverifiedError()
 	}
 
-	var err error = &diag.Quarantined{Left: left, Why: why, Do: do, Evicted: n.evictionsRecur(), Unsealed: unsealed}
+	var err error = &diag.Quarantined{
+		Left: left, Why: why, Do: do, Evicted: n.evictionsRecur(), LooksNew: looksNew && unsealed == nil, Unsealed: unsealed,
+	}
 	if c, ok := errtype.As[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
 		err = c.Kind.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}

@@ -14,7 +14,7 @@ import (
 // the error. Nothing here decides a vote.
 //
 // No advice names InitForce, which would allow two holders after a restart. So would the test mode, which is named only
-// to a Go test.
+// if the servers look new: in the error to a Go test, and in the log for a developer's own machine.
 
 // reason is why this client found that the node needs a new seal.
 type reason struct {
@@ -96,11 +96,15 @@ func (n *State) explain(why string) (full, do string) {
 		return why, "if it evicts its seal, " + diag.VolatileAdvice
 	case m.wasInUse.Load() || n.server.facts.Promoted:
 		return "it showed no seal, so it has lost its data or replaces another server", "" // the deployment is not new
-	case diag.IsReadInTest() && m.haveAllAnswered():
-		// Every node has answered, and none shows earlier use, so these may be throw-away servers.
-		return why, "wait, or in tests only, skip the wait with " + m.settings.Reader.TestMode()
 	}
 	return why, ""
+}
+
+// looksNew reports whether the servers may be new ones, given what explain has returned for this one: every node has
+// answered, and none shows earlier use.
+func (n *State) looksNew(why, do string) bool {
+	hasOnlyNoSeal := why == whyNoSeal && do == "" && !n.hasEvicted()
+	return hasOnlyNoSeal && n.members.haveAllAnswered()
 }
 
 // sealers names what the reader can use to begin the quarantines that are due.
