@@ -16,7 +16,7 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 
 	// A job's period may have ended during an outage that the call has spent in its line. That period must still
 	// refuse the call, or the job would run twice.
-	if r.limits.hasHolderWait && r.limits.holder.metOutage { //mutant:OutwaitedInLine false
+	if r.opts.holderWait.isSet && r.limits.holder.metOutage { //mutant:OutwaitedInLine false
 		r.noteOutage() // not earlier, since the job's watcher uses r.job until the wait ends
 	}
 

@@ -9,22 +9,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file decides for how long an acquire goes on; its caller is the retry loop in redlock.go. A call has two waits:
-// for a holder (WithWait or WithHolderWait), and for a quorum in an outage (WithQuorumWait). A job's next tick ends
-// both. The file does no I/O and reads no clock.
+// This file decides for how long an acquire goes on; its caller is the retry loop in redlock.go. A call has a budget for
+// a holder and one for an outage, and newLimits sets them from its options. The file does no I/O and reads no clock.
 
 // limits has all time limits of one call, apart from its context. The retry loop calls beginTry before each try, and
 // planRetry after one that has failed. A try that waits in a line also calls reviewWait whenever checkAt is reached.
 type limits struct {
-	// These never change.
-	waitEnd       time.Time     // the end of WithWait, or the job's next tick if that is sooner; zero if there is neither
-	quorumWait    time.Duration // counts from the last quorum
-	lastTryAt     time.Time     // ends the wait for a quorum just before the job's next tick; zero if there is none
-	hasHolderWait bool          // the call has WithHolderWait, so an outage does not count as a wait for a holder
+	holder holderTimer   // the budget for a holder, and what the nodes have shown so far
+	outage time.Duration // the budget for an outage, which counts from holder.leftAt
 
-	// These record the nodes' answers so far.
-	polledAt time.Time   // when the call began, or a quorum last answered a poll of its line
-	holder   holderTimer // applies only with hasHolderWait
+	// These never change.
+	waitEnd      time.Time // the end of WithWait, or the job's next tick if that is sooner; zero if there is neither
+	lastTryAt    time.Time // ends the wait for a quorum just before the job's next tick; zero if there is none
+	mayEndSooner bool      // a budget can end the wait in a line before waitEnd
 
 	// The current try.
 	queues   bool      // the try waits for a holder, in a line
@@ -39,12 +36,16 @@ type tickLimits struct {
 }
 
 // newLimits returns the limits of a call that begins now.
-func newLimits(opts *lockSettings, tick tickLimits, now time.Time) limits {
-	lim := limits{quorumWait: opts.acquireQuorumWait(), lastTryAt: tick.lastTryAt, polledAt: now}
+func (r *request) newLimits(tick tickLimits, now time.Time) limits {
+	opts := &r.opts
+	lim := limits{holder: holderTimer{left: Forever, leftAt: now}, outage: r.outageBudget(), lastTryAt: tick.lastTryAt}
 	if opts.holderWait.isSet {
-		lim.hasHolderWait = true
-		lim.holder = holderTimer{left: opts.holderWait.limit, leftAt: now}
+		lim.holder.left = opts.holderWait.limit
 	}
+
+	// A quorum wait above 0 only adds to WithWait. The tries of a mutex of package redsync end by their number.
+	refusesOutage := opts.hasQuorumWait && opts.quorumWait == 0 && !r.countsTries()
+	lim.mayEndSooner = opts.holderWait.isSet || refusesOutage
 
 	wait := opts.wait
 	if tick.wait > 0 {
@@ -54,6 +55,23 @@ func newLimits(opts *lockSettings, tick tickLimits, now time.Time) limits {
 		lim.waitEnd = now.Add(clock.Bound(wait))
 	}
 	return lim
+}
+
+// outageBudget returns for how long an acquire goes on without a quorum.
+func (r *request) outageBudget() time.Duration {
+	opts := &r.opts
+	isOwn := opts.given&optQuorumWait != 0
+	switch {
+	case opts.holderWait.isSet && !opts.hasQuorumWait:
+		return Forever
+	case opts.scheduled != nil && !opts.isJob():
+		return 0 //mutant:SpreadWaits opts.scheduled.QuorumWait // only a run record keeps a late host from repeating the run
+	case opts.scheduled != nil && !isOwn:
+		return opts.scheduled.QuorumWait
+	case opts.wait == 0 && r.reliesOnMinHold() && !isOwn:
+		return 0 // the Locker's wait could outlast the min hold that was to refuse the try
+	}
+	return opts.quorumWait
 }
 
 // forPermit returns the limits of a semaphore's try for one permit, which waits for nothing.
@@ -69,17 +87,17 @@ func (lim *limits) beginTry(now time.Time) {
 	}
 }
 
-// holderCheck is how often a call with WithHolderWait reads the findings of its line, which costs no request.
+// holderCheck is how often a call with mayEndSooner reads the findings of its line, which costs no request.
 const holderCheck = 250 * time.Millisecond
 
 // nextCheck returns when a try that stays in its line has to call reviewWait, or the zero time for never.
 func (lim *limits) nextCheck(now time.Time) time.Time {
-	if !lim.hasHolderWait {
+	if !lim.mayEndSooner {
 		return lim.waitEnd
 	}
 
 	pause := min(holderCheck, lim.waitLeft(now))
-	if lim.holder.obstacle != aHolder {
+	if lim.holder.obstacle != aHolder && pause > 0 {
 		// The time left is not counting down, so a tiny remainder would make this a busy loop.
 		pause = max(pause, holderCheck/10)
 	}
@@ -110,19 +128,12 @@ func (lim *limits) reviewWait(verdict error, now time.Time) error {
 		return nil
 	}
 
-	// WithHolderWait must not take an outage that nobody has noticed yet for a holder, nor miss the end of one.
-	needsLastTry := lim.hasHolderWait && !lim.holder.confirms(verdict, now) && lim.untilWaitEnd(now) > 0
+	// A budget must not take an outage that nobody has noticed yet for a holder, nor miss the end of one.
+	needsLastTry := lim.mayEndSooner && !lim.holder.confirms(verdict, now) && lim.untilWaitEnd(now) > 0
 	if verdict == nil || needsLastTry {
 		return errNoVerdict
 	}
 	return verdict
-}
-
-// notePoll records when a quorum has last answered a poll of the call's line.
-func (lim *limits) notePoll(at time.Time) {
-	if at.After(lim.polledAt) {
-		lim.polledAt = at
-	}
 }
 
 // failure is how a try has ended without a lease.
@@ -155,42 +166,49 @@ func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
 	blockedFor := retryAfter(f.err)
 	mayBeAdmitted := f.backoff > 0 && lim.waitLeft(now) >= max(f.backoff, blockedFor)
 
+	// A last try that finds the outage over gives the call back its budget for a holder.
+	metHolder := !lim.queues && errors.Is(f.err, ErrHeld) && !isFinal(f.err)
+
 	switch {
 	case errors.Is(f.err, errNoVerdict):
 		return retryAtOnce, now // the wait is over, so this try only gets the caller a result
 	case f.mustRetry, mayBeAdmitted:
 		return retryLater, now.Add(max(f.backoff, min(blockedFor, pausePoll)))
-	case lim.resumesHolderWait(f, now):
+	case metHolder && lim.waitLeft(now) > 0:
 		return retryLater, now.Add(max(f.backoff, time.Millisecond))
 	case lacksQuorum(f.err) && now.Before(lim.quorumEnd()):
 		lim.settleBy = time.Time{} // all callers try at once after an outage, so a split vote needs its whole time
-		return retryInTurn, lim.quorumEnd()
+		return retryInTurn, lim.turnDeadline(now)
 	}
 	return giveUp, now
 }
 
-// resumesHolderWait reports whether a call with WithHolderWait goes back to its line, because the failure has shown that
-// it has time left. Such a call takes no turn, which it would keep from the others while it waits for a holder.
-func (lim *limits) resumesHolderWait(f failure, now time.Time) bool {
-	if !lim.hasHolderWait || isFinal(f.err) || lim.waitLeft(now) <= 0 {
-		return false
+// turnDeadline returns when a call without a quorum stops waiting for its turn.
+func (lim *limits) turnDeadline(now time.Time) time.Time {
+	if lim.waitLeft(now) <= 0 {
+		return lim.quorumEnd()
 	}
 
-	lastTryMetHolder := !lim.queues && errors.Is(f.err, ErrHeld)
-	return lastTryMetHolder || lacksQuorum(f.err)
+	// The calls ahead may fail for reasons of their own, as on another bucket. So one that may wait for ever stays
+	// behind them only for as long as its own outage has lasted.
+	sinceQuorum := now.Sub(lim.holder.leftAt)
+	return now.Add(min(sinceQuorum+firstOutagePause, lim.outageLeft(now)))
 }
 
 // waitLeft returns for how much longer the call may wait in a line, unless it hears something new.
 func (lim *limits) waitLeft(now time.Time) time.Duration {
-	left := lim.untilWaitEnd(now)
-	if !lim.hasHolderWait {
-		return left
-	}
-
 	if lim.holder.obstacle == anOutage {
-		left = min(left, lim.quorumEnd().Sub(now))
+		return min(lim.outageLeft(now), lim.holder.left)
 	}
-	return min(left, lim.holder.leftBy(now))
+	return min(lim.untilWaitEnd(now), lim.holder.leftBy(now))
+}
+
+// outageLeft returns for how much longer an outage may keep the call in a line.
+func (lim *limits) outageLeft(now time.Time) time.Duration {
+	if !lim.mayEndSooner {
+		return lim.untilWaitEnd(now)
+	}
+	return min(lim.untilWaitEnd(now), lim.quorumEnd().Sub(now))
 }
 
 // untilWaitEnd returns the time until waitEnd, or Forever if there is none.
@@ -209,21 +227,14 @@ func (lim *limits) lineEnd() time.Time {
 	return lim.waitEnd
 }
 
-// quorumEnd returns when the wait for a quorum is over, or the zero time if the call has no such wait.
+// quorumEnd returns when the wait for a quorum is over, or the zero time if the call has no such wait. It counts from
+// the last finding of a holder: a mere poll would never end the call on a server that answers polls and refuses locks.
 func (lim *limits) quorumEnd() time.Time {
+	end := quorumDeadline(lim.holder.leftAt, lim.outage)
 	if lim.lastTryAt.IsZero() {
-		return lim.quorumOptionEnd()
+		return end
 	}
-	return earlier(lim.quorumOptionEnd(), lim.lastTryAt)
-}
-
-// quorumOptionEnd is quorumEnd without regard to a job's schedule.
-func (lim *limits) quorumOptionEnd() time.Time {
-	if lim.hasHolderWait {
-		// Nothing else would end the call on a server that answers polls and refuses locks, so a mere poll does not count.
-		return quorumDeadline(lim.holder.leftAt, lim.quorumWait)
-	}
-	return quorumDeadline(lim.polledAt, lim.quorumWait)
+	return earlier(end, lim.lastTryAt)
 }
 
 // endsSoon reports whether the deadline of ctx is less than wait away.

@@ -24,18 +24,19 @@ func second(n float64) time.Time { return callBegin.Add(time.Duration(n * float6
 
 // limitsOf returns the limits of a call that has begun its first try.
 func limitsOf(tick tickLimits, given ...LockOption) limits {
-	opts := defaults().lock
+	r := request{callOptions: callOptions{opts: defaults().lock}}
 	for _, option := range given {
-		option.applyLock(&opts)
+		option.applyLock(&r.opts)
 	}
-	lim := newLimits(&opts, tick, callBegin)
+	lim := r.newLimits(tick, callBegin)
 	lim.beginTry(callBegin)
 	return lim
 }
 
 // deadline returns when the wait of a call that begins now ends.
 func (opts *lockSettings) deadline() time.Time {
-	return newLimits(opts, tickLimits{}, time.Now()).waitEnd
+	r := request{callOptions: callOptions{opts: *opts}}
+	return r.newLimits(tickLimits{}, time.Now()).waitEnd
 }
 
 func TestLimits_FirstTry(t *testing.T) {
@@ -78,8 +79,7 @@ func TestLimits_AfterAFailure(t *testing.T) {
 	outlasts := limitsOf(tickLimits{}, wait, quorumWait)
 	job := limitsOf(tickLimits{lastTryAt: second(20)}, wait, quorumWait)
 	polled := outlasts
-	polled.notePoll(second(8))
-	polled.notePoll(time.Time{})
+	polled.holder.noteVerdict(errTaken, second(8))
 
 	for name, c := range map[string]struct {
 		limits   limits
@@ -94,7 +94,7 @@ func TestLimits_AfterAFailure(t *testing.T) {
 		"no answer yet":                {waits, failure{err: errNoVerdict}, 10, retryAtOnce, 10, false},
 		"a quorum wait":                {outlasts, failure{err: errDown}, 10, retryInTurn, 30, false},
 		"a quorum wait that is over":   {outlasts, failure{err: errDown}, 30, giveUp, 30, false},
-		"a quorum wait after a poll":   {polled, failure{err: errDown}, 30, retryInTurn, 38, false},
+		"a quorum wait after a holder": {polled, failure{err: errDown}, 30, retryInTurn, 38, false},
 		"a quorum wait before a tick":  {job, failure{err: errDown}, 10, retryInTurn, 20, false},
 		"the context has ended":        {outlasts, failure{err: &diag.Ended{Ctx: context.Canceled, Verdict: errDown}}, 10, giveUp, 10, false},
 		"not admitted":                 {waits, failure{err: errDown, backoff: time.Second}, 2, retryLater, 3, true},
@@ -165,7 +165,7 @@ func TestLimits_AHolderWaitAfterItsLastTry(t *testing.T) {
 	}{
 		"the holder is confirmed": {errTaken, errTaken, 5, giveUp},
 		"the outage is confirmed": {errDown, errDown, 20, giveUp},
-		"an outage has begun":     {errTaken, errDown, 5, retryLater},
+		"an outage has begun":     {errTaken, errDown, 5, retryInTurn},
 		"the outage is over":      {errDown, errTaken, 20, retryLater},
 	} {
 		t.Run(name, func(t *testing.T) {

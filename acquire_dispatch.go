@@ -46,7 +46,6 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l.waiting.enter()
 	defer l.waiting.leave()
 	l.lists.RecordUse() // now, since a call that waits on the wrong server never returns
-	r.warnOfZeroQuorumWait()
 
 	if l.settings.hooks == nil {
 		return r.acquire(ctx)

@@ -80,14 +80,18 @@ type waitState struct {
 	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
 	pauses int           // the number of calls to Backoff
 
-	waitedForQuorum bool // see noteOutage
+	turns           quorumWait // its turn among the calls that wait out an outage (wait_quorum.go)
+	waitedForQuorum bool       // see noteOutage
 
 	sampler clock.Alarm // see armSampler; stopped until the call has to wait
 }
 
 // newRequest returns a request with the Locker's default options.
 func (l *Locker) newRequest(kind requestKind, name string) *request {
-	return &request{l: l, kind: kind, name: name, callOptions: callOptions{opts: l.settings.lock}}
+	return &request{
+		l: l, kind: kind, name: name, callOptions: callOptions{opts: l.settings.lock},
+		waitState: waitState{turns: l.newQuorumWait(l.stopping)},
+	}
 }
 
 // applyOptions applies the options of a call and checks its arguments, before any I/O.

@@ -70,7 +70,7 @@ func (r *request) checkRecords(ctx context.Context) error {
 
 // lastTryFor returns when the wait for a quorum has to end so as not to hold up the run of the next tick, or the zero time.
 func (r *request) lastTryFor(tick time.Time) time.Time {
-	if r.opts.schedule == nil || r.opts.acquireQuorumWait() == 0 {
+	if r.opts.schedule == nil || r.outageBudget() == 0 {
 		return time.Time{}
 	}
 	next := r.opts.schedule.Next(tick)

@@ -21,8 +21,7 @@ func ExampleWithMinHold() {
 
 	receive := func(ctx context.Context, id string) error {
 		const window = 5 * time.Second
-		lease, err := locker.TryAcquire(ctx, "message:"+id, redlock.WithTTL(window), redlock.WithMinHold(window),
-			redlock.WithQuorumWait(0)) // a wait for Redis could outlast the window
+		lease, err := locker.TryAcquire(ctx, "message:"+id, redlock.WithTTL(window), redlock.WithMinHold(window))
 		if errors.Is(err, redlock.ErrHeld) {
 			return nil // a repeat
 		}

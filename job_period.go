@@ -28,7 +28,7 @@ func (r *request) outwaitPeriod(ctx context.Context, err error) error {
 		if err := r.pauseUntil(ctx, nil, end); err != nil {
 			return err
 		}
-		r.limits.notePoll(end) // the pause was no wait for a quorum
+		r.limits.holder.advance(end) // the pause was no wait for a quorum
 
 		// Other hosts have waited for the same moment, and one of them may have run the job by now.
 		err = r.checkRecords(ctx)

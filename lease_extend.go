@@ -20,7 +20,7 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 
 	deadline := h.quorumDeadline()
 	isRetry := false
-	err := h.retryWhileValid(ctx, deadline, func() error {
+	err := h.retryWhileValid(ctx, deadline, func(context.Context) error { // a round that was cut short would have no verdict
 		if isRetry {
 			if refusal := h.driver.lateRefusal(h.gen); refusal != nil {
 				return refusal

@@ -19,11 +19,35 @@ func (h *hold) quorumDeadline() time.Time {
 	return quorumDeadline(time.Now(), h.quorumWait)
 }
 
+// retryForQuorum calls try, and repeats it while no quorum votes and until is ahead. until may move meanwhile. The first
+// try gets its whole node timeout, as it does without WithQuorumWait, and the context of a later one ends at until.
+// The calls of a lease go on during a Shutdown. If the Locker is closed, the result is the error of the last try.
+func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try func(context.Context) error) error {
+	turns := l.newQuorumWait(l.nodes.Closed)
+	err := try(ctx)
+
+	for lacksQuorum(err) && time.Now().Before(until()) {
+		l.logOutage(err) // the caller sees no error while the call goes on
+		switch ended := turns.pause(ctx, err, until(), nil); {
+		case ended != nil && ctx.Err() != nil:
+			return ended
+		case ended != nil, !time.Now().Before(until()):
+			return err
+		}
+
+		bounded, cancel := context.WithDeadline(ctx, until())
+		err = try(bounded)
+		cancel()
+		turns.report(err)
+	}
+	return err
+}
+
 // retryWhileValid calls try, and repeats it while no quorum votes: until the deadline, or until the lease ends, whose
 // error it then returns.
-func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func() error) error {
+func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func(context.Context) error) error {
 	if deadline.IsZero() {
-		return try()
+		return try(ctx)
 	}
 
 	ld := h.driver
@@ -38,21 +62,7 @@ func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func
 // retryBeforeRelease is retryWhileValid for the work that precedes a release. It uses at most half of what is left of the
 // lease, which was valid when its holder had finished, and must not count as lost because of the wait.
 func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try func(context.Context) error) {
-	if deadline.IsZero() {
-		_ = try(ctx)
-		return
-	}
-
-	deadline = earlier(deadline, time.Now().Add(h.driver.aliveFor(h.gen)/2))
-	bounded, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
-	// The first try gets its whole node timeout, as it does without WithQuorumWait.
-	tryCtx := ctx
-	_ = h.retryWhileValid(ctx, deadline, func() error {
-		defer func() { tryCtx = bounded }()
-		return try(tryCtx)
-	})
+	_ = h.retryWhileValid(ctx, earlier(deadline, time.Now().Add(h.driver.aliveFor(h.gen)/2)), try)
 }
 
 // advise completes an error of the Lease for its caller: with the kinds of ErrConfig if misconfigured nodes leave no quorum,
@@ -108,19 +118,15 @@ func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, seq uint32, now 
 	deadline = earlier(deadline, time.Now().Add(ld.state.KeysLeft(now.Instant)))
 	ld.mu.Unlock()
 
-	bounded, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
 	isFirst := true
-	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func() error { // finishRelease builds the error
-		if isFirst { // the first round gets its whole node timeout, as without WithQuorumWait
+	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func(ctx context.Context) error { // finishRelease builds the error
+		if isFirst {
 			isFirst = false
 			ld.sendDeletes(seq, now, len(ld.l.nodes.Voters) == 1)
-			_ = ld.await(ctx)
 		} else {
 			ld.sendDeletes(ld.repeatRelease(), clock.Quick(ld.l.settings.clock), false)
-			_ = ld.await(bounded)
 		}
+		_ = ld.await(ctx)
 
 		var outage error
 		ld.mu.Lock()

@@ -29,7 +29,6 @@ type Locker struct {
 	nodeBackAt     atomic.Int64 // when a node last came back up, on the monotonic clock
 	renewalFailed  atomic.Bool  // a renewal has failed since nodeBackAt
 	warnedOfRepeat atomic.Bool  // see warnOfRepeat
-	warnedOfZero   atomic.Bool  // see warnOfZeroQuorumWait
 	outage         *outage
 	nodes          *nodeset.Set
 	sched          *schedule.Scheduler[*leaseDriver]

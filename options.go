@@ -128,9 +128,12 @@ type waitOptions struct {
 	standby bool
 
 	holderWait holderWait // if it is set, wait is Forever
-	quorumWait time.Duration
-	scheduled  *marker.Scheduled // set only by the integrations for schedulers
-	due        *time.Time        // when such a scheduler was to start the job, if it knows
+
+	quorumWait    time.Duration
+	hasQuorumWait bool // the call or the Locker was given one, so that 0 means 0
+
+	scheduled *marker.Scheduled // set only by the integrations for schedulers
+	due       *time.Time        // when such a scheduler was to start the job, if it knows
 }
 
 // jobOptions determine how often a job may run.
@@ -262,9 +265,10 @@ func WithWait(d time.Duration) LockOption {
 	})
 }
 
-// WithBackoff sets the delay between a waiter's attempts when no wake-up can be expected: after an attempt without a
-// quorum, and while the Locker cannot subscribe to any node. For a waiter that has a place in the queue, the delay is
-// limited to 667 ms. The default is [FullJitter] from 10 ms to 500 ms.
+// WithBackoff sets the delay between a waiter's attempts when no wake-up can be expected: while the Locker cannot
+// subscribe to any node or use the queue, and after a win that was of no use. For a waiter that has a place in the
+// queue, the delay is limited to 667 ms. The default is [FullJitter] from 10 ms to 500 ms. It does not apply in an
+// outage, in which the calls of a Locker take turns, at most 500 ms apart.
 func WithBackoff(b Backoff) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.backoff = b
@@ -327,8 +331,8 @@ func WithMaxHold(d time.Duration) LockOption {
 // With a TTL of d it is also the form of a lock that is left to expire, as the example shows: nothing stays on the
 // servers once d is over.
 //
-// Pass such a try [WithQuorumWait] with 0, and no [WithHolderWait]. A try that waits for the nodes can outlast the min hold,
-// and repeat the work. A Locker logs a warning the first time that such a try acquires a lock after a wait.
+// A try that waits for the nodes can outlast the min hold, and repeat the work. So such a try does not inherit the Locker's
+// [WithQuorumWait]. If it is passed one, or has [WithHolderWait], a Locker warns the first time that it wins after a wait.
 //
 // Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
 // made for long periods of a few named jobs.

@@ -58,12 +58,12 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 }
 
 // acquire is the retry loop of every kind of call. It tries until the caller has the lock, or the call's limits end it.
-func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
+func (r *request) acquire(ctx context.Context) (*Lease, error) {
 	tick, err := r.prepareSteps(ctx)
 
 	// The first try uses the same reading of the clock as the limits, so that even the shortest wait enters a line.
 	now := time.Now()
-	r.limits = newLimits(&r.opts, tick, now)
+	r.limits = r.newLimits(tick, now)
 	if err != nil {
 		if err := r.outwaitPeriod(ctx, err); err != nil {
 			return nil, err
@@ -71,13 +71,10 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		now = time.Now()
 	}
 
-	// During an outage the calls of a Locker take turns to try the nodes (wait_quorum.go).
-	turns := r.l.newQuorumWait(r.l.stopping)
-	defer func() { turns.end(err) }()
-
 	for {
 		r.limits.beginTry(now)
 		won, failed := r.try(ctx)
+		r.turns.report(failed.err)
 		if won != nil {
 			// The lease gets its quorum wait only now, so that the release of a lease that was not admitted does not
 			// wait through an outage.
@@ -95,7 +92,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 			err = r.pauseUntil(ctx, failed.err, retryAt)
 		case retryInTurn:
 			r.l.logOutage(failed.err)
-			err = r.awaitTurn(ctx, &turns, failed.err, retryAt)
+			err = r.awaitTurn(ctx, failed.err, retryAt)
 		}
 		if err != nil {
 			return nil, err

@@ -69,15 +69,13 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 
 	// The exit is deferred, since the caller's Backoff may panic.
 	defer func() {
-		if lease == nil && r.limits.quorumWait > 0 {
-			r.limits.notePoll(lines.LastAnswered(r.waiter)) // the wait for a quorum counts from the last quorum
-		}
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
 			handed.Lease.declineHandOver() // the lease arrived just as the call gave up
 		}
 		r.waiter = nil
 	}()
 
+	var outage error // of the last attempt, until the call has paused for it
 	for {
 		m := lines.NextMove(r.waiter)
 		r.readFindings() // before the move, since after a win they would show the call's own lease as a holder
@@ -94,14 +92,17 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 			if err == nil || isFinal(err) || r.isLastTry(err) {
 				return lease, err
 			}
-			r.l.logOutage(err)
-			lines.HandleLoss(r.waiter, err, r.lossOf(err))
+			outage = r.handleLoss(err)
 		case m.Full > 0:
 			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.heldError(r.name, 0)}
 		case m.Report != nil:
 			if err := r.readReport(ctx, m.Report); err != nil {
 				return nil, err
 			}
+		case outage != nil:
+			_ = r.turns.pause(ctx, outage, r.limits.turnDeadline(time.Now()), r.waiter.Data.Signal) // checkWaitOver builds the error
+			lines.EndPause(r.waiter)
+			outage = nil
 		default:
 			if err := r.awaitWakeUp(ctx); err != nil {
 				return nil, err
@@ -115,10 +116,16 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	}
 }
 
-// readFindings tells the timer of WithHolderWait what the call's line has found.
+// readFindings tells the call's limits what its line has found.
 func (r *request) readFindings() {
-	if r.limits.hasHolderWait && r.waiter != nil {
-		r.limits.holder.noteFindings(r.l.lines.Findings(r.waiter))
+	lim := &r.limits
+	if !lim.queues || r.waiter == nil {
+		return
+	}
+
+	lim.holder.noteFindings(r.l.lines.Findings(r.waiter))
+	if lim.mayEndSooner {
+		lim.checkAt = earlier(lim.checkAt, lim.nextCheck(time.Now())) // a finding may have used up a budget
 	}
 }
 
@@ -130,15 +137,25 @@ func (r *request) tryInLine(ctx context.Context, m waiters.Move[*leaseDriver]) (
 	return r.attempt(ctx, m.Turn)
 }
 
-// lossOf converts the error of a failed attempt into a Loss for the line.
-func (r *request) lossOf(err error) waiters.Loss {
+// handleLoss tells the line of a failed attempt. It returns err if the call now has to wait out an outage.
+func (r *request) handleLoss(err error) (outage error) {
+	r.l.logOutage(err)
+	r.turns.report(err)
+
 	loss := waiters.Loss{RetryAfter: retryAfter(err), Backoff: r.backoff()}
 	if q, ok := asQuorum(err); ok {
 		loss.Refused = q.isHeld()
 		loss.Paused = q.paused
 		loss.Late = q.late
 	}
-	return loss
+
+	// A call whose wait is over has no time for a pause, and would leave the next caller waiting for one.
+	loss.Outage = lacksQuorum(err) && !loss.Late && r.limits.waitLeft(time.Now()) > 0
+	r.l.lines.HandleLoss(r.waiter, err, loss)
+	if loss.Outage {
+		return err
+	}
+	return nil
 }
 
 // isLastTry reports whether err ends a call that does not wait, because trying another permit would not help.
@@ -264,7 +281,7 @@ func (r *request) latestVerdict() error {
 	// The line's latest error may be from a poll that proves no holder. That of a semaphore even passes on a server that
 	// refuses writes, and has a RetryAfter only if all permits are held.
 	mayHaveFreePermit := r.kind == kindSemaphore && retryAfter(verdict) == 0
-	if r.limits.hasHolderWait || mayHaveFreePermit {
+	if r.limits.mayEndSooner || mayHaveFreePermit {
 		if outage := r.l.lines.Findings(r.waiter).Outage; outage != nil {
 			return r.withOwnNames(outage)
 		}

@@ -14,10 +14,8 @@ import (
 // that have queued up in a quarantine still have time to wait for each other. The call returns [ErrHeld] once it has found
 // the lock held for d in all. With 0 it waits for the nodes, and for no holder.
 //
-// While no quorum votes, the call goes on until its context is done. A [WithQuorumWait] above 0 ends it sooner, that long
-// after the last quorum. So the way not to wait for the nodes is WithQuorumWait(time.Millisecond): 0 sets no limit, and
-// logs a warning once if it is passed to the call. To limit the whole call, give the context a deadline. A job's next tick
-// ends the wait as [WithSchedule] says.
+// While no quorum votes, the call goes on until its context is done. [WithQuorumWait] ends it sooner, that long after the
+// last quorum. To limit the whole call, give the context a deadline. A job's next tick ends the wait as [WithSchedule] says.
 //
 // WithWait and WithHolderWait are one setting: the last one given applies, and that of a call replaces the Locker's.
 // Whatever ignores WithWait ignores this option too, as TryAcquire, Redeem, elections and schedulers do.
@@ -60,7 +58,7 @@ func obstacleOf(verdict error) obstacle {
 	return unknownObstacle
 }
 
-// holderTimer counts down WithHolderWait. Only the time between two findings of a holder is used up for good. The time
+// holderTimer counts down the budget for a holder. Only the time between two findings of a holder is used up for good. The time
 // since the last one is given back if an outage is found next, since nobody knows when that began.
 type holderTimer struct {
 	left   time.Duration // what was left at leftAt
@@ -78,13 +76,18 @@ func (t *holderTimer) note(found obstacle, at time.Time) {
 	}
 
 	if found == aHolder && at.After(t.leftAt) {
-		t.left = t.leftBy(at)
-		t.leftAt = at
+		t.advance(at)
 	}
 
 	t.obstacle = found
 	t.foundAt = at
 	t.metOutage = t.metOutage || found == anOutage
+}
+
+// advance moves leftAt to a later time, from which an outage then counts.
+func (t *holderTimer) advance(to time.Time) {
+	t.left = t.leftBy(to)
+	t.leftAt = to
 }
 
 // noteVerdict records the error of one of the call's own attempts.

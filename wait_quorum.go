@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -12,16 +11,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file lets a call go on while no quorum votes. The calls of a Locker that do so take turns, and the first that
-// reaches a quorum wakes the others. So the nodes see one of them, however many wait. A call that waits for a holder,
-// in a line, takes no turns.
+// This file is how every acquire, Extend and Release waits out an outage. The calls of a Locker take turns to try the
+// nodes, and the first that reaches a quorum wakes the others. A caller in a line keeps its place meanwhile.
 
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
-// down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
-// 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. [Forever] waits until the context is done.
+// down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The call then
+// returns [ErrNoQuorum]. With 0 it does so at once, whatever its other options. [Forever] waits until the context is done.
 //
-// With [WithHolderWait], 0 means no limit instead. For such a call not to wait for the nodes, pass time.Millisecond. A
-// Locker logs a warning the first time that a call with a holder wait is passed 0.
+// A d above 0 never ends a call before its [WithWait], which has no limit by default; it does end one that has
+// [WithHolderWait]. Without the option, a call waits for the nodes as long as WithWait allows: a TryAcquire not at all,
+// and a call with WithHolderWait until its context is done.
 //
 // Choose d for each kind of caller: docs/service.md#trying-and-waiting has a table. Tries that have waited through an
 // outage go on together, so they refuse each other even if they came seconds apart.
@@ -29,23 +28,21 @@ import (
 // To outlast an outage, d must cover the time until the server is back or replaced, and then the quarantine. With default
 // settings, 90 s covers a restart or a failover, also under Sentinel; docs/topologies.md#what-an-outage-costs has the figures.
 //
-// The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
-// An Acquire waits for a holder until its [WithWait] is over, which counts the outage too; [WithHolderWait] does not, and
-// without this option outlasts any outage. d counts from the start of the call, or from when it last heard from a quorum.
-// A last attempt is made when d is over, and may take a node timeout longer; with WithHolderWait, one of the last second
-// can stand for it. A job with [WithSchedule] does not wait past its next tick.
+// The option does not change the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
+// d counts from the start of the call, or from when it last found the lock held. A last attempt is made when d is over,
+// and may take a node timeout longer; for a call that waits for a holder, one of the last second can stand for it. A job
+// with [WithSchedule] does not wait past its next tick.
 //
 // The option also applies to the lease. [Lease.Extend] then waits for at most d and the lease's validity, and
 // [Lease.Release] for at most d and the life of the lock's keys. [Locker.Do] waits for that release too, even after its
 // context is done. A lease that expires in the outage is lost all the same.
 //
-// Only tries take turns: the calls of a Locker that do not wait for a holder, or no longer, try the nodes one at a time, at
-// most 500 ms apart. Calls that may still wait for a holder try after each [WithBackoff], for each lock separately.
-//
-// A try with [WithMinHold] should not wait, since it could outlast the min hold that was to refuse it.
+// A try with [WithMinHold] does not inherit the Locker's quorum wait, since it could outlast the min hold that was to
+// refuse it. Its lease does.
 func WithQuorumWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.quorumWait = d
+		s.hasQuorumWait = true
 		s.given |= optQuorumWait
 	})
 }
@@ -59,39 +56,9 @@ func (f lockOption) Scheduled(terms marker.Scheduled) LockOption {
 	})
 }
 
-// acquireQuorumWait returns for how long the acquire goes on without a quorum.
-func (opts *lockSettings) acquireQuorumWait() time.Duration {
-	switch {
-	case opts.holderWait.isSet:
-		return cmp.Or(opts.quorumWait, Forever)
-	case opts.scheduled == nil:
-		return opts.quorumWait
-	case !opts.isJob():
-		return 0 //mutant:SpreadWaits opts.scheduled.QuorumWait // only a run record keeps a late host from repeating the run
-	case opts.given&optQuorumWait != 0:
-		return opts.quorumWait
-	}
-	return opts.scheduled.QuorumWait
-}
-
-// warnOfZeroQuorumWait warns if the call was given a quorum wait of 0 that its holder wait turns into no limit. A zero
-// of the Locker only repeats the default. The remedy is a change of the program, so a Locker says it once.
-func (r *request) warnOfZeroQuorumWait() {
-	wasGivenZero := r.opts.given&optQuorumWait != 0 && r.opts.quorumWait == 0
-	if !wasGivenZero || !r.opts.holderWait.isSet {
-		return
-	}
-	if hasWarned := r.l.warnedOfZero.Swap(true); hasWarned {
-		return
-	}
-
-	r.l.log.Warn("quorum wait", "redlock: with WithHolderWait, WithQuorumWait(0) waits for Redis without a limit", "name", r.name,
-		"do", "not to wait for Redis, pass WithQuorumWait(time.Millisecond); for no limit, pass WithQuorumWait(redlock.Forever)")
-}
-
 // outage is what the calls of a Locker share while they wait for a quorum.
 type outage struct {
-	turn      chan struct{}                 // full while one call pauses and tries for all; the others get it in order
+	turn      chan struct{}                 // full while one call pauses before its try; the others get it in order
 	failures  atomic.Int64                  // how many turns have found no quorum since announce
 	announced atomic.Pointer[chan struct{}] // closed and replaced by announce
 }
@@ -103,11 +70,14 @@ func newOutage() *outage {
 	return o
 }
 
+// firstOutagePause is the longest pause of the first turn.
+const firstOutagePause = 10 * time.Millisecond
+
 // nextPause returns the pause before the try of a call that has got the turn. It is not the call's own Backoff, since all
 // the others wait behind it.
 func (o *outage) nextPause() time.Duration {
 	failures := int(o.failures.Add(1))
-	return max(FullJitter(10*time.Millisecond, 500*time.Millisecond)(failures), time.Millisecond)
+	return max(FullJitter(firstOutagePause, 500*time.Millisecond)(failures), time.Millisecond)
 }
 
 // announce makes all waiting calls try again. It is called when one of them has reached a quorum, or a node is back.
@@ -118,23 +88,21 @@ func (o *outage) announce() {
 }
 
 // quorumWait is one call's wait for a quorum. The call makes it before its first try, calls pause after each try
-// that found no quorum, and calls end when it returns.
+// that found no quorum, and passes the result of each try to report.
 type quorumWait struct {
 	outage    *outage
 	stop      <-chan struct{} // ends the wait with ErrClosed
 	announced <-chan struct{} // from before the last try, so that an announcement during that try is not missed
-	hasTurn   bool
+	hadTurn   bool            // the current try stands for all waiting calls
 }
 
 func (l *Locker) newQuorumWait(stop <-chan struct{}) quorumWait {
 	return quorumWait{outage: l.outage, stop: stop, announced: *l.outage.announced.Load()}
 }
 
-// pause waits until the call is to try again, or until the deadline. verdict is the error of its last try. pause returns
-// an error if ctx ends or the Locker stops.
-func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Time) error {
-	w.end(verdict)
-
+// pause waits until the call is to try again, or until the deadline or a signal on wake, which may be nil. verdict is the
+// error of its last try. pause returns an error if ctx ends or the Locker stops.
+func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Time, wake <-chan struct{}) error {
 	// Try when the quarantine ends, even without the turn: on a Cluster, the call that has it may wait for another
 	// bucket.
 	limit := time.Until(deadline)
@@ -144,17 +112,24 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 
 	// Wait for the turn, and then for the pause that goes with it. An announcement or the limit ends either wait.
 	turn := w.outage.turn
+	defer func() {
+		if turn == nil {
+			<-w.outage.turn
+		}
+	}()
 	for limit > 0 {
 		began := time.Now()
 		timer := time.NewTimer(limit)
 		select {
 		case turn <- struct{}{}:
-			w.hasTurn = true
+			w.hadTurn = true
 			turn = nil // disables this case
 			limit = min(limit-time.Since(began), w.outage.nextPause())
 		case <-timer.C:
 			limit = 0
 		case <-w.announced:
+			limit = 0
+		case <-wake:
 			limit = 0
 		case <-ctx.Done():
 			return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
@@ -168,19 +143,12 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 	return nil
 }
 
-// end passes the turn on, if the call has it. result is that of the call's last try. If that has heard from a quorum,
-// all waiting calls try again.
-func (w *quorumWait) end(result error) {
-	if !w.hasTurn {
-		return
-	}
-
-	if !lacksQuorum(result) && !isFinal(result) {
+// report makes all waiting calls try again, if the try of a call that had the turn has heard from a quorum.
+func (w *quorumWait) report(result error) {
+	if w.hadTurn && !lacksQuorum(result) && !isFinal(result) {
 		w.outage.announce()
 	}
-
-	w.hasTurn = false
-	<-w.outage.turn
+	w.hadTurn = false
 }
 
 // lacksQuorum reports whether err says that no quorum voted, and a later try may do better.
@@ -226,7 +194,7 @@ func quorumDeadline(since time.Time, wait time.Duration) time.Time {
 // withAdvice returns the error with which the call gives up, with any advice on its wait for a quorum.
 func (r *request) withAdvice(err error) error {
 	if r.mayWaitForQuorum() {
-		err = withQuorumAdvice(err, r.limits.quorumOptionEnd())
+		err = withQuorumAdvice(err, quorumDeadline(r.limits.holder.leftAt, r.limits.outage))
 	}
 	if r.opts.scheduled != nil && r.waitedForQuorum {
 		err = appendAdvice(err, r.opts.scheduled.Advice)
@@ -264,14 +232,14 @@ func (r *request) warnOfRepeat() {
 
 	r.l.log.Warn("min hold", "redlock: a try with a min hold has waited for Redis, so it may repeat work whose min hold ended meanwhile", "name", r.name,
 		"do", diag.ForReader(
-			"for a job with one exclusive lock, use WithOncePer; otherwise do not wait: pass WithWait(0) and WithQuorumWait(0)",
-			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give -n and --quorum-wait 0s, and no --holder-wait"))
+			"for a job with one exclusive lock, use WithOncePer; otherwise do not wait: pass WithQuorumWait(0)",
+			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give --quorum-wait 0s"))
 }
 
 // awaitTurn waits until a call whose try has found no quorum is to try again, which is at retryAt at the latest. It
 // returns an error if ctx ends or the Locker stops.
-func (r *request) awaitTurn(ctx context.Context, turns *quorumWait, verdict error, retryAt time.Time) error {
-	if err := turns.pause(ctx, verdict, retryAt); err != nil {
+func (r *request) awaitTurn(ctx context.Context, verdict error, retryAt time.Time) error {
+	if err := r.turns.pause(ctx, verdict, retryAt, nil); err != nil {
 		return err
 	}
 
@@ -290,31 +258,6 @@ func (r *request) noteOutage() {
 	r.waitedForQuorum = true
 	if r.job != nil {
 		r.job.NoteOutage()
-	}
-}
-
-// retryForQuorum calls try, and repeats it while no quorum votes and until is ahead. until may move meanwhile. It serves
-// the calls of a lease, which go on during a Shutdown. If the Locker is closed, it returns the error of the last try.
-func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try func() error) (err error) {
-	w := l.newQuorumWait(l.nodes.Closed)
-	defer func() { w.end(err) }()
-
-	for {
-		err = try()
-		if !lacksQuorum(err) {
-			return err
-		}
-
-		// The caller sees no error while the call goes on, so the outage is logged.
-		if time.Now().Before(until()) {
-			l.logOutage(err)
-		}
-		switch ended := w.pause(ctx, err, until()); {
-		case ended != nil && ctx.Err() != nil:
-			return ended
-		case ended != nil, !time.Now().Before(until()):
-			return err
-		}
 	}
 }
 

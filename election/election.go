@@ -119,9 +119,10 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 	}
 
 	// The first round does not wait, so that a misconfiguration is reported at once.
-	// No round waits for a quorum by itself: Run must see an outage, and campaigns through it anyway.
-	campaign := append(slices.Clone(e.opts), redlock.WithQuorumWait(0))
-	opts := append(slices.Clone(campaign), redlock.WithWait(0))
+	// The lease must not wait for a quorum either, since Run has to see an outage. But 0 would end a later round in
+	// one, and cost the candidate its place.
+	campaign := append(slices.Clone(e.opts), redlock.WithQuorumWait(time.Nanosecond))
+	opts := append(slices.Clone(campaign), redlock.WithWait(0), redlock.WithQuorumWait(0))
 
 	for {
 		t := term{e: e}

@@ -24,10 +24,7 @@ const outageWait = 90 * time.Second
 
 // WaitForRedis is the option of a call that has a short deadline, or can go on without the lock. Such a call returns
 // [redlock.ErrNoQuorum] once Redis has been down or in quarantine for d, which may be 0.
-func WaitForRedis(d time.Duration) redlock.LockOption {
-	// Beside a holder wait, which every call here has, a quorum wait of 0 would mean no limit.
-	return redlock.WithQuorumWait(max(d, time.Millisecond))
-}
+func WaitForRedis(d time.Duration) redlock.LockOption { return redlock.WithQuorumWait(d) }
 
 // Settings come from the installer, and must be the same in all instances of the program. Redis remembers some of them.
 // After a change of BestEffort or Addresses, the lock's error says how to make Redis forget the old ones.

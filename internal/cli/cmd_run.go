@@ -29,11 +29,11 @@ type runCmd struct {
 	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
 	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
-	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: for --quorum-wait if that is above 0s, and with --schedule until the next tick at most." placeholder:"D" name:"holder-wait"`
+	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: for --quorum-wait if that is given, and with --schedule until the next tick at most." placeholder:"D" name:"holder-wait"`
 	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so they do not keep out a run of NAME without this flag." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"Stop the command and its descendants after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
-	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. For that, give -n and --quorum-wait 0s, since a host that waits may repeat the job. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
+	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. For that, give -n, since a host that waits may repeat the job. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
 	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. Give the zone in which your scheduler counts. All hosts must agree on it: a host with another zone is refused. By default $CRON_TZ, or else $TZ, or else the host's zone." placeholder:"ZONE" name:"time-zone"`
 	OncePer     duration  `help:"Run the command at most once in this period, across all hosts. The period begins when a run starts. Give the interval between runs, as in 24h for a daily job: a start that is slightly early waits for the period's end." default:"0s" placeholder:"D" name:"once-per"`
@@ -62,8 +62,8 @@ type runCmd struct {
 	rest      supervise.Rest // what happens to leftover processes without --all
 	granted   time.Time      // when the lock was acquired, for --verbose
 
-	hasQuorumWait  bool // --quorum-wait is above 0
-	mustReportSkip bool // a skip is printed in spite of --quiet and an exit code of 0
+	quorumWait     *duration // the global flag
+	mustReportSkip bool      // a skip is printed in spite of --quiet and an exit code of 0
 }
 
 // check validates the flags and fills in defaults, before anything is locked.
@@ -267,6 +267,9 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 		opts = append(opts, redlock.WithFair())
 	}
 	opts = append(opts, c.waitOption())
+	if a.given["quorum-wait"] { // with --hold-at-least, a try does not inherit that of the Locker
+		opts = append(opts, redlock.WithQuorumWait(time.Duration(*c.quorumWait)))
+	}
 	if c.schedule != nil {
 		opts = append(opts, redlock.WithSchedule(c.schedule))
 	}

@@ -40,7 +40,7 @@ func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).shouldDeferLog(), "it speaks anyway")
 	require.False(t, (&runCmd{HolderWait: new(duration)}).shouldDeferLog(), "it outlasts any outage")
 	require.True(t, (&runCmd{ExitHeld: exitHeld, Quiet: true, Wait: new(duration)}).shouldDeferLog())
-	require.True(t, (&runCmd{HolderWait: new(duration), hasQuorumWait: true}).shouldDeferLog())
+	require.True(t, (&runCmd{HolderWait: new(duration), quorumWait: new(duration)}).shouldDeferLog())
 	require.True(t, (&runCmd{HolderWait: new(duration), schedule: struct{ redlock.Schedule }{}}).shouldDeferLog())
 	var out strings.Builder
 	h := &deferredLog{w: lineWriter{&out}}

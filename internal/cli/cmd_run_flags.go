@@ -40,7 +40,7 @@ func (c *runCmd) checkWait(a *app) error {
 	if c.Wait != nil {
 		c.HolderWait = nil
 	}
-	c.hasQuorumWait = a.flags.QuorumWait != 0
+	c.quorumWait = a.flags.QuorumWait
 	return nil
 }
 
@@ -57,10 +57,13 @@ func (c *runCmd) waitOption() redlock.LockOption {
 
 // outlastsAnyOutage reports whether the run waits for a quorum without a limit.
 func (c *runCmd) outlastsAnyOutage() bool {
-	if c.HolderWait != nil {
-		return !c.hasQuorumWait
+	switch {
+	case c.Wait != nil:
+		return false
+	case c.quorumWait == nil:
+		return true
 	}
-	return c.Wait == nil
+	return c.HolderWait == nil && *c.quorumWait > 0
 }
 
 // isValidGrace reports whether a value of --grace suits a lease of the given validity.

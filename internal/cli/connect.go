@@ -63,9 +63,12 @@ func (a *app) options() []redlock.Option {
 	opts := []redlock.Option{
 		redlock.WithTTL(time.Duration(f.TTL)), redlock.WithMaxTTL(time.Duration(f.MaxTTL)),
 		redlock.WithKeyPrefix(f.Prefix), redlock.WithListVersion(f.ListVersion),
-		redlock.WithQuorumWait(time.Duration(f.QuorumWait)), redlock.WithLogger(logTo(a.logOutput())),
+		redlock.WithLogger(logTo(a.logOutput())),
 	}
 
+	if f.QuorumWait != nil {
+		opts = append(opts, redlock.WithQuorumWait(time.Duration(*f.QuorumWait)))
+	}
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(time.Duration(f.NodeTimeout)))
 	}

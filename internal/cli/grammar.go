@@ -13,17 +13,17 @@ import (
 // grammar declares the global flags and the commands for kong. The first sentence of a command's help is its line in
 // the list of commands; its examples are in cmd_help_examples.go.
 type grammar struct {
-	Nodes       []string `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. The URLs are redis://host, rediss://host (TLS), unix:///path, redis+endpoint://host (a managed primary that hides its replicas), redis+sentinel://h1,h2/name (Sentinel) and redis+cluster://h1,h2?votes=3 (Cluster)." placeholder:"URL" sep:"none"`
-	TTL         duration `help:"How long a lock lasts without renewal. The lock of a crashed holder is free after this time. The TTL may exceed the max TTL." default:"10s" placeholder:"10s"`
-	MaxTTL      duration `help:"The longest time for which a holder goes on without a renewal, whatever its TTL. A server that has lost its data is in quarantine, and does not vote, for a little longer than this. All clients need the same value." default:"10s" placeholder:"10s" name:"max-ttl"`
-	Prefix      string   `help:"The prefix of the locks' keys. All clients need the same value." default:"lock:" placeholder:"lock:"`
-	NodeTimeout duration `help:"How long one server may take to answer. By default 250ms, or a tenth of the TTL or the max TTL if that is less (at least 5ms)." default:"0s" placeholder:"D"`
-	QuorumWait  duration `help:"How long to go on while too few servers vote, as after a restart, even if --wait is over. A release also waits this long. With default settings, 90s covers a restart or a failover, also under Sentinel." default:"0s" placeholder:"D"`
-	ListVersion int      `help:"The version of the server list. Raise it by one with each reconfigure. All clients need the same value." default:"0" placeholder:"0"`
-	CacheMode   bool     `help:"Keep locks safe from eviction, on servers that are also a cache. All clients need the same value."`
-	BestEffort  bool     `help:"Count the votes of servers that may have lost their locks. After a restart, two clients may then hold the same lock."`
-	TestMode    bool     `help:"For tests: new, restarted and flushed servers grant locks immediately. Servers of a real deployment are refused." name:"unsafe-test-mode"`
-	JSON        bool     `help:"Print JSON instead of text." name:"json"`
+	Nodes       []string  `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. The URLs are redis://host, rediss://host (TLS), unix:///path, redis+endpoint://host (a managed primary that hides its replicas), redis+sentinel://h1,h2/name (Sentinel) and redis+cluster://h1,h2?votes=3 (Cluster)." placeholder:"URL" sep:"none"`
+	TTL         duration  `help:"How long a lock lasts without renewal. The lock of a crashed holder is free after this time. The TTL may exceed the max TTL." default:"10s" placeholder:"10s"`
+	MaxTTL      duration  `help:"The longest time for which a holder goes on without a renewal, whatever its TTL. A server that has lost its data is in quarantine, and does not vote, for a little longer than this. All clients need the same value." default:"10s" placeholder:"10s" name:"max-ttl"`
+	Prefix      string    `help:"The prefix of the locks' keys. All clients need the same value." default:"lock:" placeholder:"lock:"`
+	NodeTimeout duration  `help:"How long one server may take to answer. By default 250ms, or a tenth of the TTL or the max TTL if that is less (at least 5ms)." default:"0s" placeholder:"D"`
+	QuorumWait  *duration `help:"How long to go on while too few servers vote, as after a restart, even if --wait is over. 0s gives up at once. A release also waits this long. With default settings, 90s covers a restart or a failover, also under Sentinel." placeholder:"D"`
+	ListVersion int       `help:"The version of the server list. Raise it by one with each reconfigure. All clients need the same value." default:"0" placeholder:"0"`
+	CacheMode   bool      `help:"Keep locks safe from eviction, on servers that are also a cache. All clients need the same value."`
+	BestEffort  bool      `help:"Count the votes of servers that may have lost their locks. After a restart, two clients may then hold the same lock."`
+	TestMode    bool      `help:"For tests: new, restarted and flushed servers grant locks immediately. Servers of a real deployment are refused." name:"unsafe-test-mode"`
+	JSON        bool      `help:"Print JSON instead of text." name:"json"`
 
 	ShowVersion versionFlag `help:"Print the version." name:"version"`
 

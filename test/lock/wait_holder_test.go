@@ -1,12 +1,10 @@
 package lock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,11 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
-	"github.com/redlock-go/redlock/redsync"
 )
 
 var twoSecondsHeld = redlock.WithHolderWait(2 * time.Second)
@@ -109,7 +105,7 @@ func TestWithHolderWait_EndsInAnOutage(t *testing.T) {
 	}{
 		"with its context":         {memNodes.Kill, options{twoSecondsHeld}, time.Minute},
 		"also with 0":              {memNodes.Kill, options{redlock.WithHolderWait(0)}, time.Minute},
-		"with a quorum wait of 0":  {memNodes.Kill, options{twoSecondsHeld, redlock.WithQuorumWait(0)}, time.Minute},
+		"with a quorum wait of 0":  {memNodes.Kill, options{twoSecondsHeld, redlock.WithQuorumWait(0)}, 0},
 		"with one of 1 ms":         {memNodes.Kill, options{twoSecondsHeld, redlock.WithQuorumWait(time.Millisecond)}, 0},
 		"with a quorum wait":       {memNodes.Kill, options{twoSecondsHeld, outlasts}, 30 * time.Second},
 		"that is the shorter":      {memNodes.Kill, options{redlock.WithHolderWait(redlock.Forever), outlasts}, 30 * time.Second},
@@ -243,89 +239,13 @@ func TestWithHolderWait_AMultiLockLearnsFromTheOneThatPollsForIt(t *testing.T) {
 	})
 }
 
-// zeroAdvice is part of the warning of a quorum wait of 0.
-const zeroAdvice = "WithQuorumWait(time.Millisecond)"
-
-func TestWithHolderWait_WarnsOnceOfAQuorumWaitOfZero(t *testing.T) {
-	type options = []redlock.LockOption
-	zero := redlock.WithQuorumWait(0)
-	for name, c := range map[string]struct {
-		defaults []redlock.Option
-		opts     options
-		warnings int
-	}{
-		"both on the call":          {nil, options{twoSecondsHeld, zero}, 1},
-		"a holder wait of 0":        {nil, options{zero, redlock.WithHolderWait(0)}, 1},
-		"the Locker's holder wait":  {[]redlock.Option{twoSecondsHeld, outlasts}, options{zero}, 1},
-		"the Locker's zero":         {[]redlock.Option{zero}, options{twoSecondsHeld}, 0},
-		"no quorum wait":            {nil, options{twoSecondsHeld}, 0},
-		"a later quorum wait":       {nil, options{twoSecondsHeld, zero, redlock.WithQuorumWait(time.Millisecond)}, 0},
-		"a wait in the place of it": {[]redlock.Option{twoSecondsHeld}, options{zero, redlock.WithWait(time.Second)}, 0},
-	} {
-		for _, k := range kinds {
-			inCase(t, name+"/"+k.name, setup{nodes: 1}, func(t *testing.T, w *world) {
-				var log bytes.Buffer
-				l := w.connected(append(c.defaults, logTo(&log))...)
-				for range 2 {
-					lease, err := k.acquire(w.ctx, l, c.opts...)
-					require.NoError(t, err)
-					require.NoError(t, lease.Release(w.ctx))
-					time.Sleep(time.Minute) // the log itself drops a repeat that comes soon
-				}
-
-				require.NoError(t, l.Close())
-				require.Equal(t, c.warnings, strings.Count(log.String(), zeroAdvice), log.String())
-			})
-		}
-	}
-}
-
-// These calls ignore the Locker's holder wait, so their zero means what it says.
-func TestWithHolderWait_DoesNotWarnOfTheZeroOfACallThatIgnoresIt(t *testing.T) {
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
-		var log bytes.Buffer
-		l, zero := w.connected(twoSecondsHeld, logTo(&log)), redlock.WithQuorumWait(0)
-
-		lease, err := l.TryAcquire(w.ctx, "x", zero)
-		require.NoError(t, err)
-		require.NoError(t, l.Do(lease.Context(), "x", nothing, zero, redlock.WithReentry()))
-		ticket, err := lease.Ticket(w.ctx, time.Minute)
-		require.NoError(t, err)
-		require.NoError(t, errOf(l.Redeem(w.ctx, ticket, zero)))
-		require.NoError(t, errOf(redlock.NewSemaphore(l, "s", 1).TryAcquire(w.ctx, zero)))
-
-		require.NoError(t, l.Close())
-		require.NotContains(t, log.String(), zeroAdvice)
-	})
-}
-
-// Elections and package redsync pass a zero of their own, which their users cannot change.
-func TestWithHolderWait_DoesNotWarnOfOurOwnZeros(t *testing.T) {
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
-		var log bytes.Buffer
-		l := w.connected(twoSecondsHeld, logTo(&log))
-
-		results := []error{election.ErrYield, election.ErrDone} // the second campaign is the first that waits
-		require.NoError(t, election.New(l, "leader", twoSecondsHeld).Run(w.ctx, func(context.Context, election.Term) error {
-			defer func() { results = results[1:] }()
-			return results[0]
-		}))
-
-		killed.lasting(w, time.Hour) // only a try after an unanswered one has the zero
-		require.ErrorIs(t, redsync.Over(l).NewMutex("x", redsync.WithTries(5)).LockContext(w.ctx), redlock.ErrNoQuorum)
-
-		require.NoError(t, l.Close())
-		require.NotContains(t, log.String(), zeroAdvice)
-	})
-}
-
-// The short quorum wait must not cut the wait for a holder, nor fail on a link that is slower than it.
-func TestWithHolderWait_ServesCallersWithAQuorumWaitOfAMillisecond(t *testing.T) {
+// A quorum wait of 0 must not cut the wait for a holder, nor fail on a slow link.
+func TestWithHolderWait_ServesCallersWithAQuorumWaitOfZero(t *testing.T) {
 	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
 		work := func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil }
 		for _, l := range w.processes(5) {
 			w.callers.Go(func() {
-				assert.NoError(t, l.Do(w.ctx, "x", work, twoSecondsHeld, redlock.WithQuorumWait(time.Millisecond)))
+				assert.NoError(t, l.Do(w.ctx, "x", work, twoSecondsHeld, redlock.WithQuorumWait(0)))
 			})
 		}
 		w.callers.Wait()

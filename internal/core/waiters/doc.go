@@ -54,8 +54,8 @@
 //   - A multi-lock wants all of several locks. Its anchor is the one of them in whose queue it waits.
 //   - A semaphore wants any one of several locks, its permits, and has a queue of its own.
 //   - A NoWait line is that of a semaphore's call that does not wait: it polls to find a free permit, and joins no queue.
-//   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that got no
-//     quorum or won too late, and where the queue or the wake-ups do not work.
+//   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that won
+//     too late, and where the queue or the wake-ups do not work. In an outage the caller paces the line ([Lines.EndPause]).
 //   - The driver, [Lines], carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
 //     to ask the nodes to wake other entries.
 //   - A turn of hand-overs is the time for which a process passes a lock among its own callers while others wait. It

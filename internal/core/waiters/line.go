@@ -226,6 +226,7 @@ type Loss struct {
 	Refused    bool          // a quorum of nodes voted, and the lock was refused
 	Paused     bool          // the lock is free, but a crash pause is in force
 	Late       bool          // a quorum granted the lock, but too late for the caller to use the lease
+	Outage     bool          // no quorum voted, and the caller will say when to try again (Lines.EndPause)
 	RetryAfter time.Duration // when another attempt may succeed; 0 if unknown
 	Backoff    time.Duration // the pause that the caller's Backoff returned
 }
@@ -259,7 +260,10 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 
 	// The attempt got no quorum, or won too late. No release will announce a better moment, so the line sets a time.
 	pause := loss.Backoff
-	if loss.RetryAfter > 0 {
+	switch {
+	case loss.Outage:
+		pause = unscheduled
+	case loss.RetryAfter > 0:
 		pause = min(pause, loss.RetryAfter+time.Millisecond)
 	}
 	l.planTry(now, pause)

@@ -448,6 +448,19 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.advance(li, now)
 }
 
+// EndPause lets the line of w try again after a Loss with Outage.
+func (ls *Lines[L, W]) EndPause(w *Waiter[L, W]) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	// A wake-up may have started an attempt meanwhile.
+	if li := w.Data.line; li.tryAt != unscheduled {
+		now := ls.now()
+		li.planTry(now, 0)
+		ls.advance(li, now)
+	}
+}
+
 // AckReport records the response of w to a Report: the error that explains the wait, the longest pause before the next
 // poll if no wake-up can be expected, and in again whether to poll at once, since w has deleted keys that were in the
 // way.
@@ -476,24 +489,6 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 		own = h.Token
 	}
 	return own, li.latestVerdict()
-}
-
-// LastAnswered returns when a quorum has last answered a poll for w, or the zero time. The limit of WithQuorumWait
-// counts from then. The polls of a call that does not wait are a part of its attempt, and do not count.
-func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-
-	// The leader of a group polls for all its lines.
-	li := w.Data.line
-	if li.group != nil {
-		li = li.group.lines[0]
-	}
-
-	if li.NoWait || li.answeredAt == 0 {
-		return time.Time{}
-	}
-	return ls.began.Add(li.answeredAt)
 }
 
 // Entries returns the queue entries of the lines that wait for the named lock, and the number of their callers.
