@@ -140,7 +140,8 @@ const maxToken = 512
 // Break then ends that caller's lease. The token of a longer hold passes to nobody.
 //
 // Break also deletes a foreign client's key that has the token, without notifying that client. It never deletes a key
-// without a token ([Status.Foreign]).
+// without a token ([Status.Foreign]). On a Cluster it also deletes the plain key of a mutex, which go-redsync locks, unless
+// that key's master is down. Without the right to that key the error is [ErrConfig], and the lock's other keys are gone.
 //
 // Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.
 //
@@ -169,7 +170,13 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err != nil {
 		return err
 	}
+
+	// The plain key goes before the waiters are woken, which would otherwise have to replace it.
+	hadPlain, err := l.nodes.BreakPlain(ctx, name, token)
 	l.lines.NotifyBroken(key, l.settings.lock.bucket)
+	if err != nil {
+		return err
+	}
 
 	// A key that was absent counts as deleted, so Break can be repeated.
 	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
@@ -191,7 +198,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		return l.majority().withKinds(e)
 	}
 
-	if slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Deleted }) {
+	if hadPlain || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Deleted }) {
 		return nil
 	}
 	if rule := diag.Stray(ctx, token); rule != "" {

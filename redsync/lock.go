@@ -109,6 +109,9 @@ func (m *Mutex) acquire(ctx context.Context, k *link, terms token.ByValue, opts 
 		// An acquire that is sent twice takes a key with its value for its own. That may be an older one, with less time left.
 		err = lease.Extend(ctx, m.expiry)
 	}
+	if err == nil {
+		err = m.takePlain(ctx, k, lease)
+	}
 	if err != nil {
 		_ = lease.Release(ctx)
 		return err

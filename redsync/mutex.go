@@ -143,7 +143,7 @@ func (m *Mutex) Unlock() (bool, error) { return m.UnlockContext(context.Backgrou
 // With an expiry above the max TTL it waits up to 500 ms for the connected servers outside the quorum, unless the mutex has
 // [WithFailFast]. An unlock by value ([WithValue]) waits for every server, so one that hangs costs up to four timeouts.
 func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
-	err := m.call(ctx, m.unlock)
+	err := m.call(ctx, m.unlockBoth)
 	return err == nil, err
 }
 
@@ -299,12 +299,15 @@ func (m *Mutex) extend(ctx context.Context, k *link) error {
 
 	wasHeld := lease.Err() == nil // or else a key with the value may be another mutex's by now
 	switch err := lease.Extend(ctx, m.expiry); {
-	case err == nil, errors.Is(err, redlock.ErrGivenAway):
+	case err == nil:
+		return m.keepPlain(ctx, k, lease)
+	case errors.Is(err, redlock.ErrGivenAway):
 		return err
 	case m.again, wasLost(err, redlock.LostExpired, redlock.LostNoQuorum, redlock.LostClosed):
 		// Another mutex may have extended the keys of a lost lease. WithSetNXOnExtend sets them again after any other failure, too.
 		return m.adopt(ctx, k, value)
 	case wasHeld && wasTaken(err):
+		m.undoPlain(ctx, k, value)
 		_, _ = m.free(ctx, k, value) // now, since a program may exit at this error
 		return err
 	default:
@@ -318,18 +321,26 @@ func (m *Mutex) adopt(ctx context.Context, k *link, value string) error {
 		return err
 	}
 
-	terms := token.ByValue{Value: value, Adopts: true, SetsAgain: m.again, FailsFast: m.failFast}
-	lease, err := k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(terms))
+	lease, err := m.adoptVotes(ctx, k, value)
 
 	// Mutex.call may have left the check open. A failure releases nothing here, since the holder relies on the keys.
 	if err == nil {
 		err = m.redsync.checkKeys(ctx, k, m.name)
+	}
+	if err == nil {
+		err = m.keepPlain(ctx, k, lease)
 	}
 	if err != nil {
 		return err
 	}
 
 	return m.hold(k, lease)
+}
+
+// extendValue extends the keys that have the value, and makes a lease of them.
+func (m *Mutex) extendValue(ctx context.Context, k *link, value string, setsAgain bool) (*redlock.Lease, error) {
+	terms := token.ByValue{Value: value, Adopts: true, SetsAgain: setsAgain, FailsFast: m.failFast}
+	return k.locker.TryAcquire(outside{ctx}, m.name, redlock.WithTTL(m.expiry), byValue(terms))
 }
 
 // outside is a context that carries no lease. Under one of the same lock, adopt would count as a nested acquire.
@@ -363,7 +374,9 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 		}
 
 		found, err := m.inspect(ctx, k)
-		valid = found.Held && found.Token == value
+		if err == nil {
+			valid, err = m.isValid(ctx, k, found.Held && found.Token == value)
+		}
 		switch {
 		case err != nil || valid || found.Known:
 			return err

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // breakCmd releases a lock on behalf of one holder.
@@ -57,6 +59,7 @@ func (c *breakCmd) Run(a *app) error {
 		c.hintAtQuoting(a, c.Name)
 	}
 
+	plainBefore := c.readPlain(a, l)
 	breakErr := l.Break(c.verbatim(a.ctx), c.Name, c.Token)
 	if errors.Is(breakErr, redlock.ErrNoQuorum) {
 		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(breakErr).Text), breakErr}
@@ -68,15 +71,22 @@ func (c *breakCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	return c.report(a, before, after, breakErr == nil)
+	droppedPlain := plainBefore.HasValue && !c.readPlain(a, l).HasValue
+	return c.report(a, before, after, breakErr == nil, droppedPlain)
+}
+
+// readPlain reads the key that go-redsync locks on a Cluster, which Inspect does not show.
+func (c *breakCmd) readPlain(a *app, l *redlock.Locker) nodeset.PlainFinding {
+	found, _ := nodeset.Of(l).AskPlain(a.ctx, c.Name, cluster.PlainCall{Op: cluster.PlainRead, Value: c.Token}) // Break reports a missing right
+	return found
 }
 
 // report prints what has changed between two states of the lock, and returns the exit code. confirmed is whether Break
-// returned nil.
-func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) error {
+// returned nil, and droppedPlain whether it has deleted a plain key.
+func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed, droppedPlain bool) error {
 	result, unconfirmed := c.compare(before, after)
 	// Another holder may have taken over since the first read. Break is then refused, and has released nothing.
-	result.Released = result.Released && confirmed
+	result.Released = (result.Released || droppedPlain) && confirmed
 	removed := fmt.Sprintf("removed that token from %d of %d nodes", result.Removed, len(after.Nodes))
 	if result.Removed == 0 {
 		removed = "nothing was released"

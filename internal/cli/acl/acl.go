@@ -45,7 +45,7 @@ func Rules(n Need) (string, error) {
 		b.WriteString(" +hello")
 	}
 	if n.Cluster {
-		b.WriteString(" " + diag.ClusterRule)
+		b.WriteString(" " + diag.ClusterRule + " " + diag.Keys{Prefix: n.Prefix}.PlainRules())
 	}
 	return b.String(), nil
 }

@@ -35,6 +35,7 @@ func TestRules(t *testing.T) {
 	require.Contains(t, rules, `"~{b*}a\\*\"b[^!-~]*"`, "quoted, and the star is no pattern")
 	require.Contains(t, rules, "+select")
 	require.Contains(t, rules, "+cluster|nodes")
+	require.Contains(t, rules, ` "~a\\*\"b[^!-~]*" +asking`, "the plain key of a mutex")
 
 	const tooOld, noVersion = "has no ACLs", "is not a Redis version"
 	for version, want := range map[string]string{

@@ -22,6 +22,8 @@ type Evaluation struct {
 	// Checked sends the closing check with the call. The answer of a node that may not vote then has an error, beside
 	// its Result.
 	Checked bool
+	// Asking sends ASKING first, as a Cluster's redirection ASK demands.
+	Asking bool
 	// Outcome returns the reply's Code, or None for a result that the script cannot have returned. Such a result never
 	// reaches the caller. [Kind.Outcome] serves simple results, as in Integer.Outcome.
 	Outcome func(result Value) Code

@@ -37,6 +37,7 @@ const (
 	RunPrefix          = OwnKeys + "r:" // the run that has used up the job's current period
 	RunCopyPrefix      = OwnKeys + "c:" // a copy of that key, which has no TTL
 	HistoryPrefix      = OwnKeys + "j:" // the last runs of the job
+	NotePrefix         = OwnKeys + "y:" // on a Cluster, the value that package redsync has given to the plain key
 	markPrefix         = OwnKeys + "b:" // see MarkKey
 )
 

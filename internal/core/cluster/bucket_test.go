@@ -11,26 +11,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// slotOf is CRC16 (XMODEM) modulo the number of slots, as the Cluster
-// specification says.
-func slotOf(tag string) int {
-	crc := uint16(0)
-	for i := range len(tag) {
-		crc ^= uint16(tag[i]) << 8
-		for range 8 {
-			if crc&0x8000 != 0 {
-				crc = crc<<1 ^ 0x1021
-			} else {
-				crc <<= 1
-			}
-		}
-	}
-	return int(crc) % slotCount
-}
-
 func TestSlotOfKnownKeys(t *testing.T) {
 	require.Equal(t, 12739, slotOf("123456789")) // the Cluster specification's own example, 0x31C3
 	require.Equal(t, 12182, slotOf("foo"))
+	require.Equal(t, 12182, slotOf("a}{foo}{b}"))
+	require.Equal(t, 8363, slotOf("foo{}{bar}")) // an empty tag is none
+}
+
+// A note must lie in the slot of its key. The tags are stored on servers, so they never change.
+func TestEverySlotHasATag(t *testing.T) {
+	for slot := range slotCount {
+		require.Equal(t, slot, slotOf(slotTag(slot)+"{other}"))
+	}
+	require.Equal(t, "{b11101011100110}redlock:y:foo", noteKey("foo"))
 }
 
 // The tags are stored on servers, so they never change.

@@ -10,6 +10,8 @@
 // connection (link.go). Redirections are not followed, since the server that they lead to has not been checked.
 // routes.go chooses among the addresses that may lead to a master.
 //
+// A mutex of package redsync also has a plain key, which lies in no bucket (plain.go).
+//
 // While a master fails, one of its buckets tries it for all (outage.go).
 //
 // An address proves nothing, since it may pass to another server. A lookup counts only the replies of the client's own

@@ -38,6 +38,8 @@ type member struct {
 	peersSem     chan struct{}         // admits one askPeers at a time
 	peersQueries atomic.Uint64         // number of rounds that askPeers has started
 	lastRound    atomic.Pointer[round] // nil until one has ended
+
+	plainAsked atomic.Pointer[time.Time] // of the first request for a plain key since the last one was answered; nil if none
 }
 
 // spareFor is the pause after a member that owns no bucket could not be dialled. It only delays a proof.

@@ -64,6 +64,23 @@ func (k Keys) Rules() string {
 	return locks + " " + records
 }
 
+// PlainRules returns the rules that a mutex of package redsync also needs on a Cluster, for its key without a tag. A slot
+// that is being moved serves that key only after ASKING.
+func (k Keys) PlainRules() string {
+	return QuoteWord("~"+patternEscaper.Replace(k.Prefix)+"*") + " +asking"
+}
+
+// ExplainPlain turns a server's refusal of a request for such a key into advice. It returns any other error as it is.
+func (k Keys) ExplainPlain(err error) error {
+	if err == nil || !KindOf(Explain(err)).Has(NoRight) {
+		return err
+	}
+	if text := err.Error(); !deniedKey.MatchString(text) && !strings.Contains(text, "'asking'") {
+		return Explain(err)
+	}
+	return NoRight.Refused(err, "on a Cluster a mutex of package redsync also takes the key that go-redsync locks; "+RightsAdvice+OrAdd(k.PlainRules()))
+}
+
 // patternEscaper turns a prefix into a pattern. A server takes no blank in a pattern, not even an escaped one. The class
 // in its place excludes all visible ASCII, so that the user of "a b" does not get the keys of "a:b".
 var patternEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`, " ", "[^!-~]")

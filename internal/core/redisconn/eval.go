@@ -10,6 +10,10 @@ import (
 // as Break, thus need no code in this package.
 
 func (c *Conn) writeEval(e *backend.Evaluation) {
+	if e.Asking {
+		c.command("asking")
+	}
+
 	c.addKeys(e.Keys...)
 	c.scriptHead(e.Script, len(e.Args))
 	for _, arg := range e.Args {
@@ -18,11 +22,20 @@ func (c *Conn) writeEval(e *backend.Evaluation) {
 }
 
 func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
+	wasRefused := false
+	if e.Asking {
+		v, err := c.nextReply()
+		if err != nil {
+			return err
+		}
+		wasRefused = readRefusal(&v, r)
+	}
+
 	v, err := c.nextReply()
 	if err != nil {
 		return err
 	}
-	if readRefusal(&v, r) {
+	if readFirstRefusal(wasRefused, &v, r) {
 		return nil
 	}
 
