@@ -6,7 +6,7 @@
 // With another client library, replace its pool with [Address]. docs/redsync.md has the migration steps.
 //
 // As with redsync, a lock lasts for its whole expiry, and belongs to any process that has its value. Old and new programs
-// exclude each other, except on a Cluster.
+// exclude each other. On a Cluster a mutex takes one more key for that (docs/redsync.md#on-a-cluster).
 //
 // # Differences from redsync
 //
@@ -86,7 +86,7 @@ func Address(address string) redis.Pool {
 
 // Over returns a Redsync that uses your own Locker. To exclude programs that still use the original library, the Locker's
 // prefix followed by a mutex's name must be their key. Pass the common beginning of those keys to [redlock.WithKeyPrefix],
-// and leave it out of the names. On a Cluster, the two libraries never exclude each other.
+// and leave it out of the names.
 func Over(l *redlock.Locker) *Redsync {
 	return &Redsync{given: &link{locker: l}, open: context.Background()}
 }
