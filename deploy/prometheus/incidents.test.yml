@@ -76,10 +76,52 @@ tests:
     promql_expr_test:
       - {expr: *firedIn30m, eval_time: 30m, exp_samples: []}
 
-  - name: one restart costs a quarantine of 24 s
+  - name: one restart costs a quarantine of 24 s, which all callers wait out
     interval: 15s
     input_series:
       - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0 0 1x120}
+    promql_expr_test:
+      - {expr: *firedIn30m, eval_time: 30m, exp_samples: []}
+
+  - name: a quarantine refuses requests for the first time, and again later
+    interval: 15s
+    input_series:
+      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0 1x58 0 1x40}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="acquired"}', values: 0+750x120}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}', values: _x20 600x59 1200x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m15s, exp_samples: []}
+      - {expr: *firing, eval_time: 5m30s, exp_samples: &noQuorum [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m30s, exp_samples: *noQuorum}
+      - {expr: *firing, eval_time: 23m, exp_samples: []}
+
+  - name: the deadlines of requests run out in a quarantine between two scrapes
+    interval: 15s
+    input_series:
+      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x60}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="acquired"}', values: 0+750x60}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="cancelled"}', values: _x20 450x40}
+      - {series: 'redlock_acquires_cancelled_total{redlock_reason="no_quorum"}', values: _x20 450x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m30s, exp_samples: *noQuorum}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+
+  - name: the only acquire of a quiet process is refused
+    interval: 15s
+    input_series:
+      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x60}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}', values: _x20 1x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m, exp_samples: *noQuorum}
+
+  - name: a busy process is refused once for a stall, often for a holder, and misses scrapes
+    interval: 15s
+    input_series:
+      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x59 stale _x10 1x50}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="held"}', values: 0+750x59 stale _x10 53250+750x50}
+      - {series: 'redlock_acquires_cancelled_total{redlock_reason="held"}', values: 0+100x59 stale _x10 7100+100x50}
+      - {series: 'redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}', values: 900x19 901x39 stale _x10 901x50}
     promql_expr_test:
       - {expr: *firedIn30m, eval_time: 30m, exp_samples: []}
 

@@ -24,8 +24,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: web, instance: a, severity: critical}
             exp_annotations:
-              summary: "a has no quorum: 1 of its nodes vote"
-              description: redlock check says what is wrong with each node, and what to do.
+              summary: "a is refused locks for want of a quorum"
+              description: redlock check says what is wrong with each node, and what to do. If the outage is over, the log has its cause.
               runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknoquorum
 
   - name: the first loss of a process counts, too, and the end of max hold does not

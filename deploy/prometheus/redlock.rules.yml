@@ -5,13 +5,23 @@
 groups:
   - name: redlock
     rules:
+      # The first clause finds an outage of any length that has refused more than 1 % of the acquires of two minutes, whether
+      # their wait or their context ran out. Its zero stands in for counters that begin with the first refusal, which increase()
+      # would miss. The second clause finds a longer outage, also if all callers still wait.
       - alert: RedlockNoQuorum
-        expr: sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
-        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL, and by 10s under Sentinel
+        expr: >-
+          increase((
+            sum by (job, instance) (
+              redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"} or redlock_acquires_cancelled_total{redlock_reason="no_quorum"}
+            )
+            or 0 * count by (job, instance) (redlock_node_votes)
+          )[2m:15s]) > 0.01 * sum by (job, instance) (increase(redlock_acquire_duration_seconds_count[2m]))
+          or sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
+        for: 30s # lets a default quarantine pass that refuses nobody; raise it to at most 90s with the max TTL, and by 10s under Sentinel
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no quorum: {{ $value }} of its nodes vote"
-          description: "redlock check says what is wrong with each node, and what to do."
+          summary: "{{ $labels.instance }} is refused locks for want of a quorum"
+          description: "redlock check says what is wrong with each node, and what to do. If the outage is over, the log has its cause."
           runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknoquorum
 
       - alert: RedlockNodeDown
