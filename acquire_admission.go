@@ -20,15 +20,22 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 		r.noteOutage() // not earlier, since the job's watcher uses r.job until the wait ends
 	}
 
+	// The release is deferred, since the caller's Schedule may panic, and a lease that nobody has is still renewed.
+	admitted := false
+	defer func() {
+		if !admitted {
+			lease.releaseUnused(ctx)
+		}
+	}()
+
 	unfinished, err := r.admit(ctx, lease)
 	if err == nil {
+		admitted = true
 		if r.job != nil {
 			r.reportGaps()
 		}
 		return lease, failure{}
 	}
-
-	lease.releaseUnused(ctx)
 
 	// Only a QuorumError is worth another try: it reports a missing quorum, an expired lease or a crash pause.
 	if _, isTransient := asQuorum(err); !isTransient || isFinal(err) {

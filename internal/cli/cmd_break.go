@@ -39,7 +39,7 @@ func (c *breakCmd) Run(a *app) error {
 	}
 
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, which may still be running; add --yes to confirm", c.Name, c.Token)}
+		return &usageError{fmt.Sprintf("would take %.512q from the holder with token %.512s, which may still be running; add --yes to confirm", c.Name, c.Token)}
 	}
 
 	l, err := a.locker()

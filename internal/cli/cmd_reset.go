@@ -29,7 +29,7 @@ type resetJSON struct {
 // Run is called by kong to execute the command.
 func (c *resetCmd) Run(a *app) error {
 	if !c.Yes {
-		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, and forget its time zone, so that its job may run again at once; add --yes to confirm", c.Name)}
+		return &usageError{fmt.Sprintf("would end the period and the crash pause of %.512q, and forget its time zone, so that its job may run again at once; add --yes to confirm", c.Name)}
 	}
 
 	l, err := a.locker()

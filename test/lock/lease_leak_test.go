@@ -148,3 +148,26 @@ func TestShutdown_StopsWaitingForALeaseThatLeaksMeanwhile(t *testing.T) {
 		require.True(t, closesWithin(returned, time.Second))
 	})
 }
+
+// fragile is a Schedule of each minute that panics while somebody holds the lock "x".
+type fragile struct{ w *world }
+
+func (f fragile) Next(t time.Time) time.Time {
+	if _, _, isHeld := f.w.mems[0].Get("lock:x"); isHeld {
+		panic("in the schedule")
+	}
+	return every(time.Minute).Next(t)
+}
+
+// Nobody has the Lease, so it would be renewed for good.
+func TestWithSchedule_ReleasesTheLockAfterAPanic(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.connected()
+		require.NoError(t, l.Do(w.ctx, "x", nothing, redlock.WithSchedule(every(time.Minute))))
+		time.Sleep(3 * time.Minute) // the next run counts the missed ticks under its lock
+
+		require.Panics(t, func() { _, _ = l.Acquire(w.ctx, "x", redlock.WithSchedule(fragile{w})) })
+
+		w.gone("lock:x")
+	})
+}
