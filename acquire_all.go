@@ -14,7 +14,7 @@ import (
 const maxNames = waiters.MaxLocks
 
 // AcquireAll acquires several locks as one lease, all or none (a multi-lock). It takes at most 128 different
-// names. Each node grants all of the locks or none, so callers that list them in different orders do not
+// names. It holds none of them while it waits for a holder, so callers that list them in different orders do not
 // deadlock.
 //
 // AcquireAll waits as [Locker.Acquire] does, in the queue of one of the locks that are held. When its turn comes there,
@@ -24,13 +24,18 @@ const maxNames = waiters.MaxLocks
 // the locks one by one, but it may starve if they keep holding them for over a second. The callers of one Locker that
 // wait behind the same lock share their polls, even if their other locks differ.
 //
-// With [WithFencing] the fencing token is higher than every earlier token of any of the locks. On a Redis Cluster the
-// names must be in one bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the
-// buckets. With more than one name, [WithFair], [WithCrashPause] and the options of a job are a *ConfigError too. The
-// other errors are those of Acquire.
+// On a Redis Cluster the locks stay in their own buckets, and the lease is lost if any of them is. The buckets are asked
+// at once. A call that does not wait asks them one after the other, so that of simultaneous callers one acquires.
+//
+// With [WithFencing] the fencing token is higher than every earlier token of any of the locks, and lower than every later
+// one. With more than one name, [WithFair], [WithCrashPause] and the options of a job are a *[ConfigError]. The other
+// errors are those of Acquire.
 func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOption) (*Lease, error) {
 	r := l.newRequest(kindMulti, "")
 	for _, name := range names {
+		if err := checkLength(name); err != nil { // before it is compared with the others
+			return nil, err
+		}
 		if !slices.Contains(r.names, name) {
 			r.names = append(r.names, name)
 		}
@@ -54,9 +59,6 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 		if r.outer != nil {
 			return nil, &ConfigError{"name", fmt.Sprintf("%q", name), "is held by the lease in this context; AcquireAll has no reentry"}
 		}
-		if err := r.checkSameBucket(name); err != nil {
-			return nil, err
-		}
 	}
 
 	// A single name is an ordinary lock, to which all options apply.
@@ -69,24 +71,6 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	}
 
 	return r.dispatch(ctx)
-}
-
-// checkSameBucket returns an error if, on any Cluster, name is not in the same bucket as the call's first name.
-func (r *request) checkSameBucket(name string) error {
-	if r.opts.bucket != "" {
-		return nil
-	}
-
-	for _, v := range r.l.nodes.Voters {
-		// On a Cluster each bucket has its own voter. Any other node has one for all keys.
-		first := v.ForKey(r.l.settings.prefix + r.names[0])
-		other := v.ForKey(r.l.settings.prefix + name)
-		if first != other {
-			return &ConfigError{"names", fmt.Sprintf("%q in %s and %q in %s", r.names[0], first.Config().Name, name, other.Config().Name),
-				"are in different buckets of the Redis Cluster; give WithBucket to every call that locks them, or lock them one by one"}
-		}
-	}
-	return nil
 }
 
 // DoAll runs fn while it holds the locks on all names. It acquires them as [Locker.AcquireAll] does, and runs fn

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -25,6 +26,7 @@ type attempt struct {
 // attemptPlan is what an attempt has to know of its call.
 type attemptPlan struct {
 	name    string
+	token   string        // that of an earlier part, or "" for a new one
 	several []string      // the locks of a multi-lock
 	ticket  *token.Ticket // the ticket to redeem, or nil
 	turn    *token.Turn   // nil if the attempt ignores the queue
@@ -32,6 +34,15 @@ type attemptPlan struct {
 	shared  bool          // the call is a reader
 	noWait  bool          // the call does not wait for a holder
 	hidden  bool          // the lease is hidden from the hooks until it is admitted
+}
+
+// countVotes waits until the round is decided, also through a split vote. It returns ctx.Err() if ctx ends first.
+func (a *attempt) countVotes(ctx context.Context, settleBy time.Time) error {
+	ctxErr := a.awaitVerdict(ctx)
+	for ctxErr == nil && a.retrySplitVote(ctx, settleBy) {
+		ctxErr = a.awaitVerdict(ctx)
+	}
+	return ctxErr
 }
 
 // awaitVerdict waits until the round is decided. After the node timeout it decides the round without the silent
@@ -86,6 +97,9 @@ func (a *attempt) decide(ctx context.Context, ctxErr error) error {
 func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
 	a := &attempt{noWait: p.noWait}
 	a.init(l, p.name, opts)
+	if p.token != "" {
+		a.state.ID = p.token
+	}
 	a.state.Shared = p.shared
 	a.state.Turn = p.turn
 	a.hiddenFromHooks = p.hidden
@@ -111,7 +125,7 @@ func (a *attempt) asDriver() *leaseDriver { return &a.leaseDriver }
 func (a *attempt) start(ctx context.Context, w *waiter, lengthens bool) error {
 	// Other callers of this Locker now wait for a release or a hand-over. They cannot do so behind a mutex of package
 	// redsync, which another process may unlock.
-	if a.opts.byValue == nil {
+	if a.opts.byValue == nil && !a.isCopy() {
 		a.l.lines.AddHolder(&a.inLine, w)
 	}
 	a.startScheduling()
@@ -146,25 +160,40 @@ func (a *attempt) lengthenUnreported(ctx context.Context) error {
 // the vote. If the lease has expired, the Locker is stopping or err is set, it undoes the attempt and returns an error.
 func (a *attempt) confirmValid(err error) error {
 	a.mu.Lock()
-	s := &a.state
-	usable := s.IsAlive(clock.Read(a.l.settings.clock).Instant) && !a.l.isStopping() //mutant:WonLate true
-	if usable && err == nil {
+	usable := a.state.IsAlive(clock.Read(a.l.settings.clock).Instant) && !a.l.isStopping() //mutant:WonLate true
+	if !usable && err == nil {
+		err = a.roundError(errLate)
+	}
+	if err == nil {
 		a.mu.Unlock()
 		return nil
 	}
-
-	if err == nil {
-		err = a.roundError(errLate)
-	}
-	s.Fail()
-	a.l.sched.Drop(&a.due)
+	a.fail()
 	//mutant:RaceLockedUndo a.undo()
 	a.mu.Unlock()
 
-	// undo takes the mutex itself.
+	a.giveBack()
+	return err
+}
+
+// cancelAttempt ends an attempt that gives no lease, whether or not it has won.
+func (a *attempt) cancelAttempt() {
+	a.mu.Lock()
+	a.fail()
+	a.mu.Unlock()
+	a.giveBack()
+}
+
+// fail ends the token. a.mu must be held.
+func (a *attempt) fail() {
+	a.state.Fail()
+	a.l.sched.Drop(&a.due)
+}
+
+// giveBack deletes the keys of an attempt that has failed, and lets this Locker's waiters go on. a.mu must not be held.
+func (a *attempt) giveBack() {
 	a.undo()
 	a.l.lines.RemoveHolder(&a.inLine)
-	return err
 }
 
 // adopt is runRound and start for keys that already have the value of the attempt. A failure is not undone, because the

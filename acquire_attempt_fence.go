@@ -13,10 +13,10 @@ import (
 // This file has the steps of runRound (redlock.go) that give a lease its fencing token. The rules are in fence.go of
 // package protocol.
 
-// proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
-func (a *attempt) proposeFence() {
-	s := &a.state
-	if s.Fence == nil {
+// proposeFence chooses the fencing token to propose to the nodes, for an attempt or for parts that are asked together. It
+// does nothing without WithFencing.
+func proposeFence(now clock.Moment, together ...*attempt) {
+	if together[0].state.Fence == nil {
 		return
 	}
 
@@ -24,32 +24,57 @@ func (a *attempt) proposeFence() {
 	// proposal just ahead of all clocks lets them store the same one, which saves the write-back. ClockAhead is 0 if a
 	// node's clock is unknown.
 	clocks := make([]int64, 0, inlineNodes)
-	for _, v := range a.l.nodes.Voters {
-		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
-			clocks = append(clocks, ahead)
+	for _, a := range together {
+		for _, v := range a.l.nodes.Voters {
+			if ahead := v.ForKey(a.state.RoutingKey).ClockAhead(); ahead != 0 {
+				clocks = append(clocks, ahead)
+			}
 		}
 	}
-	s.Fence.Propose = fencing.Propose(clocks, s.RoundStart.Mono)
+
+	proposal := fencing.Propose(clocks, now.Mono)
+	for _, a := range together {
+		a.state.Fence.Propose = proposal
+	}
 }
 
 // commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
 // the token back and waits for that round. It returns ctx.Err() if ctx ends first.
 func (a *attempt) commitFence(ctx context.Context) error {
-	s := &a.state
-	if s.Fence == nil {
+	if a.state.Fence == nil {
 		return nil
 	}
+	if isSent := a.beginWriteBack(0); !isSent {
+		return nil
+	}
+	return a.await(ctx)
+}
 
+// chooseFence returns the end of the block that a round with a quorum would get by itself.
+func (a *attempt) chooseFence() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	s := &a.state
+	s.Fence.ChooseBlock(s.Round.Votes, s.Round.Need)
+	return s.Fence.Value
+}
+
+// beginWriteBack settles on a block that ends at atLeast or later. It sends the write-back if one is needed, and reports
+// whether it did.
+func (a *attempt) beginWriteBack(atLeast int64) (isSent bool) {
+	s := &a.state
 	a.mu.Lock()
 	writeBack := false
 	if s.Round.Verdict == vote.Won {
+		s.Fence.AtLeast = atLeast
 		isStored := s.SettleFence()
 		writeBack = !isStored && s.Fence.WriteBack.Verdict == vote.Undecided
 	}
 	a.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
 	a.mu.Unlock()
 	if !writeBack {
-		return nil
+		return false
 	}
 
 	// Unless a quorum stores the fencing token, the next holder could get a lower one from another quorum.
@@ -61,5 +86,5 @@ func (a *attempt) commitFence(ctx context.Context) error {
 			v.Submit(&calls[i], now, false)
 		}
 	}
-	return a.await(ctx)
+	return true
 }

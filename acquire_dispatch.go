@@ -108,8 +108,8 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 	}
 }
 
-// newAttempt returns an attempt with a new token, set up for the kind of call.
-func (r *request) newAttempt(turn *token.Turn) *attempt {
+// planAttempt counts a new attempt, and returns what that has to know of the call.
+func (r *request) planAttempt(turn *token.Turn) attemptPlan {
 	r.attempts++
 	p := attemptPlan{
 		name: r.name, ticket: r.ticket, turn: turn, split: r.split,
@@ -118,12 +118,24 @@ func (r *request) newAttempt(turn *token.Turn) *attempt {
 	if r.kind == kindMulti {
 		p.several = r.names
 	}
+	return p
+}
 
-	a := r.l.newAttempt(&p, r.leaseSettings())
+// runAttempt makes an attempt with a new token. If that has several parts, it returns the first, or the one that failed.
+func (r *request) runAttempt(ctx context.Context, turn *token.Turn) (a *attempt, err error) {
+	p := r.planAttempt(turn)
+	if places := r.places(); places != nil {
+		a, err = r.newParts(p, places).runRounds(ctx, r.limits.settleBy)
+	} else {
+		a = r.l.newAttempt(&p, r.leaseSettings())
+		err = a.runRound(ctx, r.limits.settleBy)
+	}
+
+	r.failedIn = a.bucket()
 	if p.noWait {
 		r.last = a // acquireNoWait and redeem examine the attempt after a failure
 	}
-	return a
+	return a, err
 }
 
 // leaseSettings returns the settings that the lease keeps. Calls without options share the Locker's, which saves
@@ -138,7 +150,7 @@ func (r *request) leaseSettings() *lockSettings {
 
 // startLease starts renewing a lease that was won, and returns the Lease for the caller.
 func (r *request) startLease(ctx context.Context, a *attempt) (*Lease, error) {
-	if err := a.start(ctx, r.waiter, r.takesOverKeys()); err != nil {
+	if err := a.startParts(ctx, r.waiter, r.takesOverKeys()); err != nil {
 		return nil, r.explainLoss(ctx, a, err)
 	}
 	return r.l.newLease(ctx, a.asDriver()), nil

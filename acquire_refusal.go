@@ -141,7 +141,7 @@ func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *
 		r.describeHolder(s, q)
 	}
 
-	cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket)
+	cleared = r.l.sweeper.Sweep(ctx, s, r.failedIn)
 	if cleared {
 		q.RetryAfter = 0
 	}
@@ -162,7 +162,7 @@ func (r *request) describeHolder(s *holders.Snapshot, q *QuorumError) {
 func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if !r.limits.queues {
 		r.l.nodes.AwaitSeals(ctx)
-		hasEnded := r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket))
+		hasEnded := r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.failedIn))
 		if hasEnded && !r.obstacleGone {
 			r.obstacleGone = true
 			return

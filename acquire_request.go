@@ -68,6 +68,7 @@ type attemptHistory struct {
 	maybeRedeemed bool       // an attempt to redeem the ticket has lost its answers
 	verdict       error      // the error of the last round
 	blocker       string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
+	failedIn      string     // the bucket of the copy that the last round did not get; "" for the own keys (acquire_places.go)
 	lostToHolder  bool       // the last round lost to a holder, and not to a split vote
 	obstacleGone  bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
 	last          *attempt   // the last attempt of a call that does not wait

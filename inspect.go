@@ -1,11 +1,10 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-
-	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -17,9 +16,8 @@ import (
 // This file has the methods that inspect, list and break locks.
 
 // Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
-// be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
-// is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
-// its name followed by "#*".
+// be out of date when Inspect returns. Nodes that do not answer are reported in the Status. The waiters of a
+// [Semaphore] are those of its name followed by "#*".
 //
 // Inspect also finds the locks whose names have control characters or are not UTF-8, as package redsync allows. If no
 // node has a key or a waiter under such a name, or under one that begins with a byte order mark, the name is invalid:
@@ -32,12 +30,37 @@ func (l *Locker) Inspect(ctx context.Context, name string) (Status, error) {
 	return l.inspectIn(ctx, name, l.settings.lock.bucket)
 }
 
+// inspectIn is Inspect for a caller that has the given WithBucket.
 func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, error) {
-	s := Status{Name: name}
 	if err := l.checkName(name); err != nil {
-		return s, err
+		return Status{Name: name}, err
 	}
 
+	s, err := l.inspectAt(ctx, name, "")
+	for _, copies := range l.nodes.Places(name, bucket)[1:] {
+		if err != nil || s.Held {
+			break
+		}
+
+		// A client of 0.8 holds only the copy.
+		var other Status
+		other, err = l.inspectAt(ctx, name, copies)
+		if other.Held || !other.Known {
+			s = other
+		}
+	}
+
+	if err == nil && s.isUnused() {
+		if err := checkUnmatched(ctx, "name", name); err != nil {
+			return Status{Name: name}, err
+		}
+	}
+	return s, err
+}
+
+// inspectAt reads a lock at one of its places.
+func (l *Locker) inspectAt(ctx context.Context, name, bucket string) (Status, error) {
+	s := Status{Name: name}
 	key := l.settings.prefix + name
 	routingKey := l.nodes.RoutingKey(name, bucket)
 	var answers []node.Answer
@@ -60,12 +83,6 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	if err != nil {
 		s.Known = false
 		s.InDoubt = false
-	}
-
-	if s.isUnused() {
-		if err := checkUnmatched(ctx, "name", name); err != nil {
-			return Status{Name: name}, err
-		}
 	}
 	return s, nil
 }
@@ -133,8 +150,8 @@ const maxToken = 512
 // Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals do not
 // restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal lasts until its
 // TTL ends. Until then there may be two holders. For a hundredth of the TTL after the last renewal, the holder's
-// process may still hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket],
-// make the Locker with that option.
+// process may still hand the lease over to another of its callers. The copy of a lock ([WithBucket]) is deleted
+// by its holder, or by a Locker with that option.
 //
 // A holder that releases within a second may hand its token over to another caller of its process ([Lease.Release]), and
 // Break then ends that caller's lease. The token of a longer hold passes to nobody.
@@ -162,40 +179,23 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	}
 
 	// If this Locker has the lease, it must stop handing it over before the keys go.
-	key := l.settings.prefix + name
 	l.lines.MarkBroken(name, token)
-	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
-		return inspect.BreakCall(key, l.settings.lock.bucket, token, l.settings.maxTTL)
-	})
-	if err != nil {
-		return err
+	var answers []node.Answer
+	var failed error
+	places := l.nodes.Places(name, l.settings.lock.bucket)
+	for _, bucket := range places {
+		here, err := l.breakAt(ctx, name, bucket, token)
+		answers = append(answers, here...)
+		failed = cmp.Or(failed, err)
 	}
 
 	// The plain key goes before the waiters are woken, which would otherwise have to replace it.
 	hadPlain, err := l.nodes.BreakPlain(ctx, name, token)
-	l.lines.NotifyBroken(key, l.settings.lock.bucket)
-	if err != nil {
+	for _, bucket := range places {
+		l.lines.NotifyBroken(l.settings.prefix+name, bucket)
+	}
+	if err := cmp.Or(err, failed); err != nil {
 		return err
-	}
-
-	// A key that was absent counts as deleted, so Break can be repeated.
-	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
-	var all *multierror.Error
-	for i := range answers {
-		switch a := &answers[i]; a.Code {
-		case backend.Deleted, backend.Gone:
-			e.Granted++
-		case backend.Other:
-			e.Held++
-		default:
-			e.Failed++
-			all = appendNode(all, l.nodes.Names[i], "break", a.Err)
-		}
-	}
-
-	if e.Granted < e.Need {
-		e.Nodes = all
-		return l.majority().withKinds(e)
 	}
 
 	if hadPlain || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Deleted }) {
@@ -204,8 +204,36 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if rule := diag.Stray(ctx, token); rule != "" {
 		return &ConfigError{"token", "", rule} // a reader that has the token without those bytes keeps the lock
 	}
-	if e.Held > 0 {
+	if slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Other }) {
 		return nil // a minority has a key under the name
 	}
 	return checkUnmatched(ctx, "name", name)
+}
+
+// breakAt deletes the key of token at one place of a lock. It fails unless a quorum confirms that the key is gone.
+func (l *Locker) breakAt(ctx context.Context, name, bucket, token string) ([]node.Answer, error) {
+	key := l.settings.prefix + name
+	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.BreakCall(key, bucket, token, l.settings.maxTTL) })
+	if err != nil {
+		return nil, err
+	}
+
+	// A key that was absent counts as deleted, so Break can be repeated.
+	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
+	for i := range answers {
+		switch a := &answers[i]; a.Code {
+		case backend.Deleted, backend.Gone:
+			e.Granted++
+		case backend.Other:
+			e.Held++
+		default:
+			e.Failed++
+			e.Nodes = appendNode(e.Nodes, l.nodes.Names[i], "break", a.Err)
+		}
+	}
+
+	if e.Granted < e.Need {
+		return nil, l.majority().withKinds(e)
+	}
+	return answers, nil
 }

@@ -268,8 +268,8 @@ type JobStatus struct {
 	Crashed    bool          // the last holder never released the lock, so the next caller begins a crash pause
 }
 
-// Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. For a lock that
-// is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun], but Job
+// Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. The
+// errors are those of [Locker.LastRun], but Job
 // refuses a name that only package redsync can lock only if it has no record, since those can have a crash pause.
 //
 // With [ErrNoQuorum], as in a quarantine, the status has the runs that the nodes which answered show. Later ones may be

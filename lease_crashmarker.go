@@ -9,10 +9,11 @@ import (
 
 // markCrash records that the token has a crash marker on the nodes.
 func (h *hold) markCrash() {
-	ld := h.driver
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	ld.hasCrashMarker = true
+	for ld := range h.driver.eachPart {
+		ld.mu.Lock()
+		ld.hasCrashMarker = true
+		ld.mu.Unlock()
+	}
 }
 
 // forbidHandOver makes the release end the lease's token, because its crash marker is being withdrawn.

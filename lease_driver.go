@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -28,6 +27,7 @@ import (
 //   - The driver of an attempt that has won renews the lease and ends it (lease_*.go).
 //   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (lease_hold.go,
 //     lease_reentry.go).
+//   - On a Cluster, a lease whose keys are in several buckets has a driver for each (acquire_parts.go, lease_parts.go).
 //
 // Only these files take the driver's mutex or read its state, which test/repo checks.
 
@@ -38,6 +38,7 @@ type leaseDriver struct {
 	state protocol.State
 	l     *Locker
 	lost  *LostError // why the lease was lost; nil if it was not
+	part  *part      // nil unless the lease has several drivers (lease_parts.go); read-only
 
 	opts        *lockSettings // the call's options; read-only, and often shared with the Locker
 	decided     chan struct{} // signaled when the acquire or release round is decided; nil between rounds
@@ -101,7 +102,7 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
-	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
+	s.RoutingKey = s.Key
 	s.TTL = opts.ttl
 	s.Rules = l.rules
 	s.MinHold = opts.minHold
@@ -144,6 +145,9 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	}
 	s.Round = vote.NewRound(l.rules, n, ld.inline.votes[:0])
 }
+
+// hasOneNode reports whether all calls of the lease go to one server, so that no other waits for their I/O.
+func (ld *leaseDriver) hasOneNode() bool { return len(ld.l.nodes.Voters) == 1 && ld.part == nil }
 
 // Answered receives a node's answer to any call of the token, and signals the waiting goroutine if the answer decides
 // the round.
@@ -213,6 +217,10 @@ type effects struct {
 
 // apply carries out effects. ld.mu must not be held.
 func (ld *leaseDriver) apply(fx *effects) {
+	if fx.lost != nil && ld.part != nil { //mutant:PartLostAlone false
+		ld.part.whole.spreadLoss(fx.lost)
+	}
+
 	// The deletes are submitted before the next waiter is woken, so that they precede its acquire on each node.
 	if fx.free {
 		ld.undo()

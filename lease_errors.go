@@ -40,7 +40,7 @@ func (ld *leaseDriver) expiryReason() LostReason {
 func (ld *leaseDriver) lostError(reason LostReason, op string) *LostError {
 	// A lease that is kept alive expires without a failed or pending round only if this process did not run in time.
 	stalled := reason == LostExpired && ld.isKeptAlive() && !ld.state.TrustsExpiry()
-	return &LostError{Names: ld.state.Names(), Reason: reason, Until: ld.state.Validity.Until(), Nodes: ld.nodeErrors(op), Stalled: stalled}
+	return &LostError{Names: ld.names(), Reason: reason, Until: ld.validUntil(), Nodes: ld.nodeErrors(op), Stalled: stalled}
 }
 
 // The reasons why a node that reported no error did not help to renew a lease.

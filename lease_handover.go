@@ -22,6 +22,9 @@ func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
 	if owedToQueue || !ld.state.CanHandOver(now) || ld.l.isStopping() {
 		return nil
 	}
+	if ld.part != nil {
+		return nil // a hand-over would have to change all drivers in one step
+	}
 	if ld.extendedPastTTL {
 		return nil // a crash of the next holder would block the lock for longer than its TTL
 	}

@@ -26,7 +26,7 @@ type hold struct {
 // These values never change once the lease is won, so they need no mutex.
 
 func (h *hold) name() string           { return h.driver.state.Name }
-func (h *hold) names() []string        { return h.driver.state.Names() }
+func (h *hold) names() []string        { return h.driver.names() }
 func (h *hold) token() string          { return h.driver.state.ID }
 func (h *hold) isShared() bool         { return h.driver.state.Shared }
 func (h *hold) isNested() bool         { return h.handle != nil }
@@ -51,7 +51,7 @@ func (h *hold) until() time.Time {
 	if h.gen != h.driver.state.Generation || h.isHandleClosedLocked() {
 		return h.end
 	}
-	return h.driver.state.Validity.Until()
+	return h.driver.validUntil()
 }
 
 // err implements Lease.Err.
@@ -73,11 +73,13 @@ func (h *hold) release(ctx context.Context, deadline time.Time) error {
 
 // waiveMinHold makes the release delete the keys at once.
 func (h *hold) waiveMinHold() {
-	h.driver.mu.Lock()
-	if h.gen == h.driver.state.Generation {
-		h.driver.state.MinHold = 0
+	for ld := range h.driver.eachPart {
+		ld.mu.Lock()
+		if h.gen == ld.state.Generation {
+			ld.state.MinHold = 0
+		}
+		ld.mu.Unlock()
 	}
-	h.driver.mu.Unlock()
 }
 
 // isHandleClosedLocked reports whether h was closed while other Leases of its driver remained open. h.driver.mu must be
@@ -97,4 +99,6 @@ func (h *hold) isHandleClosed() bool {
 }
 
 // lengthen is leaseDriver.lengthen for this holder.
-func (h *hold) lengthen(ctx context.Context) error { return h.driver.lengthen(ctx, h.gen) }
+func (h *hold) lengthen(ctx context.Context) error {
+	return h.driver.atOnce(func(ld *leaseDriver) error { return ld.lengthen(ctx, h.gen) })
+}

@@ -30,10 +30,21 @@ func (ld *leaseDriver) abandonIfLeaked() {
 		return
 	}
 
+	ld.markAbandoned()
+}
+
+// markAbandoned records that no release will come, for ld and the later parts. ld.mu must be held.
+func (ld *leaseDriver) markAbandoned() {
 	// A lease that is renewed never ends by itself, so Shutdown would wait for as long as its context allows.
 	ld.abandoned = true
 	if ld.renew && ld.state.Phase == protocol.Held {
 		ld.l.sched.Exempt(&ld.due)
+	}
+
+	if next := ld.nextPart(); next != nil {
+		next.mu.Lock()
+		defer next.mu.Unlock()
+		next.markAbandoned()
 	}
 }
 

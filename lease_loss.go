@@ -12,22 +12,31 @@ import (
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
 // becomes of the keys (protocol.Ending). ld.mu must be held.
-func (ld *leaseDriver) end(reason LostReason) (fx effects) {
+func (ld *leaseDriver) end(reason LostReason) effects {
+	if ld.state.Phase != protocol.Held {
+		return effects{}
+	}
+
+	lost := ld.lostError(reason, "extend")
+	if reason == LostNoQuorum {
+		lost.Nodes = ld.whyUnrenewed()
+	}
+	return ld.endWith(lost)
+}
+
+// endWith is end for an error that may be that of another part. ld.mu must be held.
+func (ld *leaseDriver) endWith(lost *LostError) (fx effects) {
 	s := &ld.state
 	if s.Phase != protocol.Held {
 		return fx
 	}
 
 	now := clock.Quick(ld.l.settings.clock)
-	ld.lost = ld.lostError(reason, "extend")
-	if reason == LostNoQuorum {
-		ld.lost.Nodes = ld.whyUnrenewed()
-	}
-
-	s.End(endingOf(reason))
+	ld.lost = lost
+	s.End(endingOf(lost.Reason))
 	fx.lost = ld.lost
 	fx.held = now.Mono - s.HeldSince.Mono
-	fx.hiddenFromHooks = ld.hiddenFromHooks
+	fx.hiddenFromHooks = ld.hiddenFromHooks || ld.isLaterPart()
 	ld.cancelAll(fx.lost)
 	ld.wakeExtenders()
 
@@ -83,6 +92,10 @@ func (ld *leaseDriver) check(gen uint32) error {
 	fx, err := ld.checkLocked(gen)
 	ld.mu.Unlock()
 	ld.apply(&fx)
+
+	if next := ld.nextPart(); next != nil && err == nil { //mutant:PartUnchecked false
+		return next.check(gen)
+	}
 	return err
 }
 

@@ -111,22 +111,21 @@ func (ld *leaseDriver) lateRefusal(gen uint32) error {
 	return nil
 }
 
-// deleteThroughOutage sends the deletes of round seq, and further rounds while no quorum answers: until the deadline, or
-// until the keys have expired anyway.
-func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, seq uint32, now clock.Moment, deadline time.Time) {
+// deleteThroughOutage follows the first round of a release with further ones while no quorum
+// answers: until the deadline, or until the keys have expired anyway.
+func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, deadline time.Time) {
+	now := clock.Read(ld.l.settings.clock)
 	ld.mu.Lock()
 	deadline = earlier(deadline, time.Now().Add(ld.state.KeysLeft(now.Instant)))
 	ld.mu.Unlock()
 
 	isFirst := true
 	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func(ctx context.Context) error { // finishRelease builds the error
-		if isFirst {
-			isFirst = false
-			ld.sendDeletes(seq, now, len(ld.l.nodes.Voters) == 1)
-		} else {
+		if !isFirst {
 			ld.sendDeletes(ld.repeatRelease(), clock.Quick(ld.l.settings.clock), false)
+			_ = ld.await(ctx)
 		}
-		_ = ld.await(ctx)
+		isFirst = false
 
 		var outage error
 		ld.mu.Lock()

@@ -59,7 +59,7 @@ func (ld *leaseDriver) closeHandle(h *hold) bool {
 		return false
 	}
 
-	h.end = ld.state.Validity.Until()
+	h.end = ld.validUntil()
 	cancel := ld.cancel
 	if g := h.handle; g != nil {
 		g.closed = true

@@ -35,6 +35,7 @@ const (
 	stepExpired                    // the lease had expired, which was noticed only now
 	stepWait                       // another Release is in progress
 	stepHanded                     // the lease was handed over to a waiter of this Locker
+	stepDone                       // an earlier Release has freed the driver's keys, but perhaps not those of later parts
 	stepDelete                     // the deletes are to be sent
 )
 
@@ -61,6 +62,8 @@ func (ld *leaseDriver) release(ctx context.Context, h *hold, deadline time.Time)
 			return nil
 		case stepDelete:
 			return ld.deleteKeys(ctx, &p, now, deadline)
+		case stepDone:
+			return ld.releaseLaterParts(ctx, deadline)
 		case stepNone:
 			if p.notify {
 				ld.reportRelease(ctx, &p, p.err)
@@ -92,7 +95,7 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		ld.releaseReported = true
 		return p
 	case s.Phase == protocol.Released:
-		return releasePlan{err: ErrReleased}
+		return releasePlan{step: stepDone}
 	case s.Phase == protocol.Releasing:
 		if ld.releaseDone == nil {
 			ld.releaseDone = make(chan struct{})
@@ -163,15 +166,17 @@ func (ld *leaseDriver) deleteKeys(ctx context.Context, p *releasePlan, now clock
 	// A deferred Release often has a context that is done. It must still free the lock, and report the result.
 	uncancelled := context.Background() //mutant:ReleaseOnCtx ctx // hazard H32
 
+	// All parts send their deletes before any waits for the answers.
+	ld.sendDeletes(p.seq, now, ld.hasOneNode())
+	later := ld.releaseLaterParts(ctx, deadline)
+	_ = ld.await(uncancelled) // fails only with its context
+
 	// A mutex of package redsync may reuse its token, so a repeated delete could free a later lease.
 	mayRepeat := !ld.state.Recurs //mutant:RecurringRetry true
-	if deadline.IsZero() || !mayRepeat {
-		ld.sendDeletes(p.seq, now, len(ld.l.nodes.Voters) == 1)
-		_ = ld.await(uncancelled) // fails only with its context
-	} else {
-		ld.deleteThroughOutage(uncancelled, p.seq, now, deadline)
+	if mayRepeat && !deadline.IsZero() {
+		ld.deleteThroughOutage(uncancelled, deadline)
 	}
-	ld.l.lines.AfterReleaseReplies(&ld.inLine, ld.opts.bucket)
+	ld.l.lines.AfterReleaseReplies(&ld.inLine, ld.bucket())
 
 	if ld.awaitsAllDeletes() {
 		ld.l.lines.RemoveHolder(&ld.inLine) // the next caller need not wait for the remaining nodes
@@ -186,6 +191,7 @@ func (ld *leaseDriver) deleteKeys(ctx context.Context, p *releasePlan, now clock
 	}
 
 	ld.l.lines.RemoveHolder(&ld.inLine)
+	err = joinReleases(err, later)
 	ld.reportRelease(ctx, p, err)
 	return err
 }

@@ -126,7 +126,8 @@ func (ld *leaseDriver) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx e
 
 	// The round that lengthens a new lease belongs to its acquire, so the hooks hear of it only if it fails.
 	completesAcquire := err == nil && s.Seq == ld.lengthenedIn
-	if ld.reportsRenewals() && !completesAcquire {
+	repeatsFirstPart := err == nil && ld.isLaterPart()
+	if ld.reportsRenewals() && !completesAcquire && !repeatsFirstPart {
 		fx.renewed = ld.renewEvent(err)
 	}
 	return fx

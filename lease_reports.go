@@ -33,7 +33,7 @@ func (ld *leaseDriver) reportsRenewals() bool { return ld.l.hasRenewedHook() && 
 // renewEvent returns the event for the latest extend round. ld.mu must be held.
 func (ld *leaseDriver) renewEvent(err error) *RenewEvent {
 	s := &ld.state
-	return &RenewEvent{Names: s.Names(), Until: s.Validity.Until(), Err: err, Took: clock.Quick(ld.l.settings.clock).Mono - s.RoundStart.Mono}
+	return &RenewEvent{Names: ld.names(), Until: ld.validUntil(), Err: err, Took: clock.Quick(ld.l.settings.clock).Mono - s.RoundStart.Mono}
 }
 
 // overdueAfter returns how long a renewal is in flight before the Renewed hook is warned, while there is time to act.
@@ -43,8 +43,8 @@ func (ld *leaseDriver) overdueAfter() time.Duration {
 
 // reportRelease reports a Release to the hooks, unless the lease is hidden from them.
 func (ld *leaseDriver) reportRelease(ctx context.Context, p *releasePlan, err error) {
-	if !p.hiddenFromHooks && ld.l.settings.hooks != nil {
-		ld.l.notifyReleased(ctx, ReleaseEvent{Names: ld.state.Names(), Held: p.held, Left: p.left, Err: err})
+	if !p.hiddenFromHooks && !ld.isLaterPart() && ld.l.settings.hooks != nil {
+		ld.l.notifyReleased(ctx, ReleaseEvent{Names: ld.names(), Held: p.held, Left: p.left, Err: err})
 	}
 }
 
@@ -53,7 +53,7 @@ func (l *Locker) countLeases() (n int) {
 	for _, e := range l.sched.All() {
 		ld := e.Lease
 		ld.mu.Lock()
-		if ld.state.Phase == protocol.Held {
+		if ld.state.Phase == protocol.Held && !ld.isLaterPart() {
 			n++
 		}
 		ld.mu.Unlock()

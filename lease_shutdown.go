@@ -36,6 +36,10 @@ func forwardShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
 
 // endForClose ends the lease for Close. It returns the names of its locks if the holder had yet to release them.
 func (ld *leaseDriver) endForClose() []string {
+	if ld.isLaterPart() {
+		return nil // it ends with the first
+	}
+
 	ld.mu.Lock()
 	fx := ld.end(LostClosed)
 	unreleased := fx.lost != nil || ld.state.AwaitsRelease()
@@ -43,7 +47,7 @@ func (ld *leaseDriver) endForClose() []string {
 	ld.apply(&fx)
 
 	if unreleased {
-		return ld.state.Names()
+		return ld.names()
 	}
 	return nil
 }

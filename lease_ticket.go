@@ -41,16 +41,14 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 	ld.l.admissions.enter()
 	defer ld.l.admissions.leave()
 
-	record := marker.NewTicket(ld.l.nodes, ld.state.Name, ld.state.RoutingKey, ld.state.ID)
 	offer := ld.l.token()
-	record.LeaseTTL = ld.keyTTL()
-
 	began := clock.Read(ld.l.settings.clock)
-	lacking, err := record.Offer(ctx, &ld.state.Token, offer, validFor)
-	// Nothing repairs a ticket later. So if a node lacks the key, an extend sets it there, and the offer is repeated.
-	if lacking {
-		if extendErr := ld.extend(ctx, ld.opts.ttl, h.gen); extendErr == nil {
-			_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
+	var records []*marker.Ticket
+	for part := range ld.eachPart {
+		if err == nil {
+			record := marker.NewTicket(ld.l.nodes, ld.state.Name, part.state.RoutingKey, ld.state.ID)
+			records = append(records, record)
+			err = part.offerTicket(ctx, record, offer, validFor, h.gen)
 		}
 	}
 
@@ -60,16 +58,34 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 	if err != nil {
 		// Some nodes may have taken the offer. Their keys would block the lock for all of validFor if this process
 		// died.
-		record.Revoke(offer) //mutant:LongTicket skip
+		for _, record := range records {
+			record.Revoke(offer) //mutant:LongTicket _ = record
+		}
 		ld.cutToMaxTTL(began)
 		return t, event, cmp.Or(h.err(), err)
 	}
 
 	// The lease has ended, so there is no way back: the remaining writes must not depend on ctx.
 	ctx = context.WithoutCancel(ctx)
-	record.Confirm(ctx, offer)
+	for _, record := range records {
+		record.Confirm(ctx, offer)
+	}
 	run.handOn(ctx, &t)
 	return t, event, nil
+}
+
+// offerTicket turns the driver's keys into a ticket, while the lease goes on.
+func (ld *leaseDriver) offerTicket(ctx context.Context, record *marker.Ticket, offer string, validFor time.Duration, gen uint32) error {
+	record.LeaseTTL = ld.keyTTL()
+	lacking, err := record.Offer(ctx, &ld.state.Token, offer, validFor)
+
+	// Nothing repairs a ticket later. So if a node lacks the key, an extend sets it there, and the offer is repeated.
+	if lacking {
+		if extendErr := ld.extend(ctx, ld.opts.ttl, gen); extendErr == nil {
+			_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
+		}
+	}
+	return err
 }
 
 // endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.
@@ -89,14 +105,25 @@ func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err
 			t.CrashMarker = s.ID
 		}
 
-		h.end = s.Validity.Until()
+		h.end = ld.validUntil()
 		h.givenAway.Store(true)
 		ld.cancelAll(ErrGivenAway)
-		s.GiveAway()
-		ld.l.sched.Drop(&ld.due)
-		ld.wakeExtenders()
+		ld.leaveToTicket()
 	})
 	return t, event, err
+}
+
+// leaveToTicket ends ld and the later parts, and leaves their keys. ld.mu must be held.
+func (ld *leaseDriver) leaveToTicket() {
+	ld.state.GiveAway()
+	ld.l.sched.Drop(&ld.due)
+	ld.wakeExtenders()
+
+	if next := ld.nextPart(); next != nil {
+		next.mu.Lock()
+		defer next.mu.Unlock()
+		next.leaveToTicket()
+	}
 }
 
 // ifTransferable calls do with ld.mu held if the lease can be given away. Otherwise it returns the reason.

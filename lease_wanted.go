@@ -34,18 +34,30 @@ func (ld *leaseDriver) pollWanted(gen uint32) {
 		return
 	}
 
-	for _, name := range ld.state.Names() {
+	for _, name := range ld.names() {
 		if marker.NewReleaseRequest(l.nodes, name, ld.opts.bucket).IsFor(context.Background(), ld.state.ID) {
-			ld.mu.Lock()
-			defer ld.mu.Unlock()
-			if ld.state.Generation == gen { // after a hand-over, ld.wanted is the next holder's
-				ld.asked = true
-				close(ld.wanted)
-			}
+			ld.markWanted(gen)
 			return
 		}
 	}
 
 	// The checks are as frequent as renewals. More would notice a request sooner, but each reads the nodes.
 	l.settings.clock.AfterFunc(ld.state.TTL/3, func() { ld.pollWanted(gen) })
+}
+
+// markWanted records that the holder of generation gen is asked to release.
+func (ld *leaseDriver) markWanted(gen uint32) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if ld.state.Generation != gen {
+		return // after a hand-over, ld.wanted is the next holder's
+	}
+
+	ld.asked = true
+	if next := ld.nextPart(); next != nil {
+		next.markWanted(gen)
+	}
+	if ld.wanted != nil { // only the first part has one
+		close(ld.wanted)
+	}
 }

@@ -105,7 +105,7 @@ type lockSettings struct {
 type leaseOptions struct {
 	ttl     time.Duration
 	label   string
-	bucket  string // "" for the bucket of the lock's name
+	bucket  string // where the keys have copies on a Cluster; "" for none
 	renew   bool
 	fencing bool
 
@@ -559,16 +559,14 @@ func WithReentry() LockOption {
 	})
 }
 
-// WithBucket keeps locks together on a Redis Cluster, so that [Locker.AcquireAll] can hold them as one lease. The
-// locks go into the bucket that s hashes to, instead of the bucket of each name. The option changes nothing else,
-// and does nothing without a Cluster.
+// WithBucket keeps out the clients of release 0.8 that pass the same s, on a Redis Cluster. They store a lock in the
+// bucket that s hashes to, and not in the lock's own. With this option a call takes the lock in both buckets, and keeps
+// the records of a job in both. It excludes all callers of this release, whatever bucket they give.
 //
-// All callers of a lock must use the same bucket in every call: a caller with another bucket, or none, does not see
-// their lease, and can acquire the lock too. [Locker.Inspect] and [Locker.Break] use the bucket that was given to [New],
-// so it is best to give the option there. The redlock command has no flag for it.
+// The second bucket costs further round trips, and such a lease is never handed over. So leave the option out once the
+// last client of 0.8 is gone, and every job has run since. It does nothing without a Cluster.
 //
-// s is at most 512 bytes of UTF-8 without control characters. Locks with the same s share one master per vote, which
-// carries all their load. The default is "", which selects the bucket by the lock's name.
+// s is at most 512 bytes of UTF-8 without control characters. The default is "", for no second bucket.
 func WithBucket(s string) LockOption {
 	return lockOption(func(opts *lockSettings) {
 		opts.bucket = s

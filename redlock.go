@@ -18,7 +18,7 @@ import (
 //	      └─ attempt             draws a new token
 //	         └─ runRound
 //	            ├─ askNodes      the fan-out: SET key token NX PX ttl, to all nodes at once
-//	            ├─ awaitVerdict  the quorum: n/2 + 1 nodes must grant the lock (rules.Judge in quorum.go)
+//	            ├─ countVotes    the quorum: n/2 + 1 nodes must grant the lock (rules.Judge in quorum.go)
 //	            ├─ decide        the validity: TTL - drift - elapsed time (rules.ValidFor in clock.go)
 //	            └─ undo          after a failure, deletes the key wherever it may have been set
 //	Release
@@ -133,8 +133,7 @@ func (r *request) try(ctx context.Context) (*Lease, failure) {
 func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
 	for !r.l.isStopping() {
 		r.l.prepareNodes(ctx)
-		a := r.newAttempt(turn)
-		err := a.runRound(ctx, r.limits.settleBy)
+		a, err := r.runAttempt(ctx, turn) // calls runRound
 		if err == nil {
 			return r.startLease(ctx, a)
 		}
@@ -159,13 +158,11 @@ func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
 	a.state.RoundStart = clock.Read(a.l.settings.clock)
 
 	// 2. Ask all nodes at once: SET key token NX PX ttl.
+	proposeFence(a.state.RoundStart, a)
 	a.askNodes(ctx)
 
 	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
-	ctxErr := a.awaitVerdict(ctx)
-	for ctxErr == nil && a.retrySplitVote(ctx, settleBy) {
-		ctxErr = a.awaitVerdict(ctx)
-	}
+	ctxErr := a.countVotes(ctx, settleBy)
 	if ctxErr == nil {
 		ctxErr = a.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
 	}
@@ -184,7 +181,6 @@ func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
 // votes arrive in leaseDriver.Answered.
 func (a *attempt) askNodes(ctx context.Context) {
 	nodes := a.l.nodes
-	a.proposeFence()
 
 	// If too few nodes are up for a quorum, the call could only fail. So it has the others dialed at once, despite
 	// their backoff, and waits for that (Patient). It asks for at most the max TTL, so that an attempt that fails
@@ -195,7 +191,7 @@ func (a *attempt) askNodes(ctx context.Context) {
 
 	// With a single node the caller's goroutine does the I/O itself, which saves two goroutine switches, unless that
 	// could overrun the deadline of ctx.
-	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, a.l.settings.nodeTimeout)
+	inline := a.hasOneNode() && !endsSoon(ctx, a.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
 		v.Submit(calls.Put(i, ask), a.state.RoundStart, inline)
 	}
@@ -239,7 +235,9 @@ func (ld *leaseDriver) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	ld.mu.Lock()
 	asked := ld.asked
 	ld.mu.Unlock()
-	ld.l.lines.BeforeRelease(&ld.inLine, ld.opts.bucket, asked)
+	if !ld.isCopy() {
+		ld.l.lines.BeforeRelease(&ld.inLine, asked)
+	}
 
 	calls := ld.l.nodes.CallSet()
 	release := node.Call{Op: backend.Release, Seq: seq, Token: &ld.state.Token, Sink: ld, Patient: ld.shouldRedial()}
@@ -248,5 +246,5 @@ func (ld *leaseDriver) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 		v.Submit(calls.Put(i, release), now, inline)
 	}
 
-	ld.l.lines.AfterRelease(&ld.inLine, ld.opts.bucket)
+	ld.l.lines.AfterRelease(&ld.inLine, ld.bucket())
 }

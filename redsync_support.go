@@ -36,7 +36,8 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	l := r.l
 	l.prepareNodes(ctx)
 
-	a := r.newAttempt(nil)
+	plan := r.planAttempt(nil)
+	a := l.newAttempt(&plan, r.leaseSettings())
 	if err := a.adopt(ctx); err != nil {
 		return nil, err
 	}

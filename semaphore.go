@@ -143,6 +143,7 @@ func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Leas
 	lease, err := one.takePermit(ctx)
 	r.attempts++
 	r.permitsTried++
+	r.failedIn = one.failedIn
 	if q, ok := err.(*QuorumError); ok { //nolint:errorlint // one that is wrapped belongs to an error that ends the call
 		q.Name = r.name
 		q.Holder = ""

@@ -199,10 +199,14 @@ const redeemTries = 6
 func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	l := r.l
 	t := r.ticket
-	record := marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, t.Bucket), t.Token)
+	var records []*marker.Ticket
+	for _, bucket := range l.nodes.Places(t.Name, t.Bucket) {
+		records = append(records, marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, bucket), t.Token))
+	}
+	record := records[len(records)-1] // a client of 0.8 knows only that of the copy, so that one decides
 
 	for tries := 1; ; tries++ {
-		lease, err := r.takeTicket(ctx, record)
+		lease, err := r.takeTicket(ctx, records)
 		if err == nil || r.last == nil { // without an attempt, nothing was sent
 			return lease, err
 		}
@@ -214,6 +218,9 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 				return nil, err // the ticket may still be valid on the list of nodes that is in force
 			}
 			record.DeleteRemains(ctx, state)
+			for _, own := range records[:len(records)-1] {
+				own.Discard(ctx, state)
+			}
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
 
@@ -250,7 +257,7 @@ var errTicketOnTooFew = errors.New("too few of the nodes that answered have the 
 
 // takeTicket makes one attempt to redeem the ticket. Close waits for it, so that the ticket is always spent or
 // restored.
-func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {
+func (r *request) takeTicket(ctx context.Context, records []*marker.Ticket) (*Lease, error) {
 	l := r.l
 	t := r.ticket
 	l.admissions.enter()
@@ -260,7 +267,9 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 	if err != nil {
 		return nil, err
 	}
-	record.Spend()
+	for _, record := range records {
+		record.Spend()
+	}
 
 	if t.CrashMarker != "" {
 		lease.hold.markCrash()

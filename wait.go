@@ -20,7 +20,7 @@ import (
 
 // want describes what the call waits for, which selects its line.
 func (r *request) want() waiters.Want {
-	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: !r.limits.queues}
+	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.failedIn, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: !r.limits.queues}
 	switch r.kind {
 	case kindSemaphore:
 		w.Kind = waiters.Permit
@@ -58,10 +58,27 @@ func (r *request) waitForLock(ctx context.Context) (*Lease, error) {
 	return r.waitInLine(ctx)
 }
 
-// waitInLine joins a line and carries out the moves that the line returns, until the call has a lease or the wait ends.
+// errOtherBucket ends the wait in a line whose queue is not where the call was refused. No caller sees it.
+var errOtherBucket = errors.New("redlock: refused in another bucket")
+
+// waitInLine waits at the own keys, or at the copies of WithBucket while those are what the call does not get.
+func (r *request) waitInLine(ctx context.Context) (*Lease, error) {
+	for {
+		lease, err := r.followLine(ctx)
+		if !errors.Is(err, errOtherBucket) {
+			return lease, err
+		}
+		if err := r.checkWaitOver(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// followLine joins a line and carries out the moves that the line returns, until the call has a lease or the wait ends.
 // It is a loop within one try, because a return gives up the caller's place.
-func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
+func (r *request) followLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
+	bucket := r.failedIn
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*leaseDriver, *lockSettings]{
 		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
@@ -91,6 +108,9 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 			lease, err = r.tryInLine(ctx, m)
 			if err == nil || isFinal(err) || r.isLastTry(err) {
 				return lease, err
+			}
+			if r.failedIn != bucket { //mutant:StaysInLine false
+				return nil, errOtherBucket
 			}
 			outage = r.handleLoss(err)
 		case m.Full > 0:

@@ -20,9 +20,8 @@ import (
 // waiters, as with WithAsking. After the holder releases the lock, the other waiters are kept out for up to about two
 // node timeouts, so ask only for a lock that you will acquire.
 //
-// For a lock that is acquired with [WithBucket], make the Locker with that option. If too few nodes answered, the error
-// is a *[QuorumError] that matches [ErrNoQuorum]. An invalid name, or a list of nodes that is not in force, is an
-// [ErrConfig], as for [Locker.Inspect].
+// If too few nodes answered, the error is a *[QuorumError] that matches [ErrNoQuorum]. An invalid name, or a list of
+// nodes that is not in force, is an [ErrConfig], as for [Locker.Inspect].
 func (l *Locker) AskFor(ctx context.Context, name string) error {
 	bucket := l.settings.lock.bucket
 	token, err := l.holderOf(ctx, name, bucket)

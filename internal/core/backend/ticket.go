@@ -17,6 +17,7 @@ type Transfer struct {
 	Step        TicketStep
 	RecordKey   string
 	NeedsRecord bool // Acquire: the ticket's format requires a record
+	FollowsCopy bool // Acquire: no ticket is needed, only a lock that is free or still From's
 }
 
 // TicketStep is the action that a call performs on a ticket.

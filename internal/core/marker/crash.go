@@ -1,6 +1,7 @@
 package marker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -33,8 +34,22 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 // holder never released the lock, Enter starts a pause instead, and a pause that is in force goes on. It returns the
 // remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
-	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	c.own = append(c.own, token)
+
+	// A pause at one place does not end the loop, or the other's marker would start a second pause after this one.
+	for range c.eachPlace {
+		leftHere, err := c.enter(ctx, token, pause)
+		if err != nil {
+			return 0, err
+		}
+		left = max(left, leftHere)
+	}
+	return left, nil
+}
+
+// enter is Enter at one place.
+func (c *Crash) enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
+	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	answers, err := c.callNodes(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
 	c.noteWrite(answers)
 	if err != nil {
@@ -110,8 +125,7 @@ func IsInterrupted(ctx context.Context) bool { return ctx.Value(interruptedKey{}
 
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
-	answers, err := c.callNodes(ctx, c.read, isEligible)
-	marked := nodeset.Count(answers, func(a *node.Answer) bool {
+	showsCrash := func(a *node.Answer) bool {
 		r := recordOf(a)
 		if r != nil && strings.HasPrefix(r.Marker, pausePrefix) {
 			left = max(left, r.MarkerLeft)
@@ -120,22 +134,35 @@ func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, e
 
 		// A marker shows no crash while the lock is still held.
 		return r != nil && r.Marker != "" && r.Holder == ""
-	})
-	return left, marked >= c.set.Majority, err
+	}
+
+	for range c.eachPlace {
+		answers, readErr := c.callNodes(ctx, c.read, isEligible)
+		marked := nodeset.Count(answers, showsCrash)
+		crashed = crashed || marked >= c.set.Majority
+		err = cmp.Or(err, readErr)
+	}
+	return left, crashed, err
 }
 
 // Reset ends a pause, or deletes the marker of a crash that would start one, and reports whether it found either.
 // It is an operator's action, and token must hold the lock.
-func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
-	answers, err := c.callNodes(ctx, c.read, isEligible)
-	seen := markers(answers)
-	if err != nil || len(seen) == 0 {
-		return false, err
-	}
+func (c *Crash) Reset(ctx context.Context, token string) (found bool, err error) {
+	for range c.eachPlace {
+		answers, err := c.callNodes(ctx, c.read, isEligible)
+		if err != nil {
+			return false, err
+		}
+		seen := markers(answers)
+		if len(seen) == 0 {
+			continue
+		}
 
-	if _, err := c.callNodes(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
-		return false, err
+		if _, err := c.callNodes(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
+			return false, err
+		}
+		c.deleteHandled(seen)
+		found = true
 	}
-	c.deleteHandled(seen)
-	return true, nil
+	return found, nil
 }

@@ -80,6 +80,22 @@ func (j *Job) NoteOutage() { j.metOutage = true }
 // a run on fewer nodes may still be withdrawn, so Begin decides. It returns an error only if the tick is too far from
 // the nodes' clocks, or in another time zone.
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
+	return j.firstRefusal(func() (*Refusal, error) { return j.check(ctx) })
+}
+
+// firstRefusal runs step at each place of the records, until it refuses the caller or fails.
+func (j *Job) firstRefusal(step func() (*Refusal, error)) (refusal *Refusal, err error) {
+	for range j.eachPlace {
+		refusal, err = step()
+		if refusal != nil || err != nil {
+			break
+		}
+	}
+	return refusal, err
+}
+
+// check is Check at one place.
+func (j *Job) check(ctx context.Context) (*Refusal, error) {
 	// A failed read is no error here, since Begin decides under the lock. The first read dates the caller's arrival, by
 	// which a run may refuse it even after the run's period (hasWaitedPastPeriod).
 	first := j.answers == nil
@@ -142,10 +158,15 @@ func (j *Job) Await(ctx context.Context) *Refusal {
 // failed because the lock is held, perhaps at its deadline. So it reads the records again even if ctx has ended, which
 // takes one round.
 func (j *Job) FindOverdue(ctx context.Context) *Overdue {
-	if err := j.refresh(context.WithoutCancel(ctx)); err != nil {
-		return nil
+	for range j.eachPlace {
+		if err := j.refresh(context.WithoutCancel(ctx)); err != nil {
+			return nil
+		}
+		if holder := j.overdue(); holder != nil {
+			return holder
+		}
 	}
-	return j.overdue()
+	return nil
 }
 
 // maxRounds limits the rounds of one write. A write takes one round, and a second if a node showed something new. Only
@@ -155,6 +176,11 @@ const maxRounds = 5
 // Begin records the run with the given id, unless another run refuses it. token must hold the lock. Begin takes one
 // round if nothing has changed since Check. Unless both results are nil, the caller must call Withdraw.
 func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
+	return j.firstRefusal(func() (*Refusal, error) { return j.begin(ctx, token, id) })
+}
+
+// begin is Begin at one place.
+func (j *Job) begin(ctx context.Context, token, id string) (*Refusal, error) {
 	hasStored := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
 	for range maxRounds {
 		err := cmp.Or(j.checkTick(), j.checkZone())
@@ -350,7 +376,11 @@ func (j *Job) Save(ctx context.Context, token string) error {
 		return nil
 	}
 
-	if err := j.saveOutcome(ctx, token); err != nil {
+	var err error
+	for range j.eachPlace {
+		err = cmp.Or(err, j.saveOutcome(ctx, token))
+	}
+	if err != nil {
 		if j.run.Outcome == Withdrawn {
 			j.undo(token, j.prepareRunWrite())
 		}
@@ -405,8 +435,18 @@ type Cleared struct{ Period, Tick, Zone bool }
 // Reset is an operator's way to let a job run again. It ends the current period, cancels ticks that are far ahead of the
 // nodes' clocks, and lets the next run choose the time zone. token must hold the lock.
 func (j *Job) Reset(ctx context.Context, token string) (cleared Cleared, err error) {
+	for range j.eachPlace {
+		if err := j.reset(ctx, token, &cleared); err != nil {
+			return Cleared{}, err
+		}
+	}
+	return cleared, nil
+}
+
+// reset is Reset at one place. It adds what it ends to cleared.
+func (j *Job) reset(ctx context.Context, token string, cleared *Cleared) error {
 	if err := j.refresh(ctx); err != nil {
-		return cleared, err
+		return err
 	}
 
 	for _, p := range j.periods() {
@@ -431,13 +471,10 @@ func (j *Job) Reset(ctx context.Context, token string) (cleared Cleared, err err
 		}
 	}
 
-	if cleared == (Cleared{}) {
-		return cleared, nil
+	if *cleared == (Cleared{}) {
+		return nil
 	}
-	if err := j.save(ctx, token); err != nil {
-		return Cleared{}, err
-	}
-	return cleared, nil
+	return j.save(ctx, token)
 }
 
 // Scheduled is what an integration for a scheduler asks of an acquire.

@@ -22,7 +22,9 @@ type site struct {
 	set  *nodeset.Set
 	name string
 	keys RecordKeys   // none for a ticket
-	read backend.Call // the call that reads the records
+	read backend.Call // the call that reads the records; its routing key is that of the current place
+
+	places []string // see nodeset.Set.Places; none for a ticket
 
 	refusedAll []bool // by node: it has answered every write of the caller with an error; nil before the first write
 }
@@ -33,7 +35,18 @@ func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
 	if set.Deployment.IsTestMode() {
 		keys.Index = "" // miniredis lets time pass by shortening TTLs, so a lasting key would never end
 	}
-	return site{set: set, name: name, keys: keys, read: keys.Call(set.RoutingKey(name, bucket), "", nil)}
+	return site{set: set, name: name, keys: keys, read: keys.Call("", "", nil), places: set.Places(name, bucket)}
+}
+
+// eachPlace directs the site's calls to one place of the records after the other. With WithBucket on a Cluster there
+// are two, and each needs a majority of its own.
+func (s *site) eachPlace(yield func() bool) {
+	for _, bucket := range s.places {
+		s.read.RoutingKey = s.set.RoutingKey(s.name, bucket)
+		if !yield() {
+			return
+		}
+	}
 }
 
 // call returns the call that writes w if token holds the lock, or is "". With a nil w it only reads.
@@ -99,12 +112,14 @@ func (s *site) noteWrite(answers []node.Answer) {
 
 // undo sends w, which takes back what the holder of token has written, ahead of the release and without waiting.
 func (s *site) undo(token string, w *RecordWrite) {
-	c := s.keys.undoCall(s.read.RoutingKey, token, w)
-	for i := range s.set.Voters {
-		// The undo is repeated until the node confirms it, since a record that stayed would skip a run or start a
-		// pause. But a node that has refused every write has nothing to undo, and may refuse the undo for ever.
-		mayHaveWrite := s.refusedAll == nil || !s.refusedAll[i] //mutant:UndoOnce false
-		s.set.Send(i, node.Call{Own: &c, Owed: mayHaveWrite})
+	for range s.eachPlace {
+		c := s.keys.undoCall(s.read.RoutingKey, token, w)
+		for i := range s.set.Voters {
+			// The undo is repeated until the node confirms it, since a record that stayed would skip a run or start a
+			// pause. But a node that has refused every write has nothing to undo, and may refuse the undo for ever.
+			mayHaveWrite := s.refusedAll == nil || !s.refusedAll[i] //mutant:UndoOnce false
+			s.set.Send(i, node.Call{Own: &c, Owed: mayHaveWrite})
+		}
 	}
 }
 

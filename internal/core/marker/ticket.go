@@ -163,7 +163,12 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if !s.Dead || !s.remains {
 		return false
 	}
+	t.Discard(ctx, s)
+	return true
+}
 
+// Discard deletes the giver's keys of a ticket that s shows as dead.
+func (t *Ticket) Discard(ctx context.Context, s TicketState) {
 	phase := backend.TicketVoid
 	if s.spent {
 		phase = backend.TicketUsed
@@ -171,7 +176,6 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 
 	// The error is ignored, since the next caller that a remaining key blocks deletes it.
 	_, _ = t.callNodes(ctx, t.spendCall(phase), isUsable)
-	return true
 }
 
 // sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that the token is a dead ticket.

@@ -187,15 +187,19 @@ type Status struct {
 // ReadStatus reads the records of a job. With an error, the Status is based on fewer nodes than a majority.
 func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s Status, err error) {
 	v := newView(set, name, bucket)
-	err = v.refresh(ctx)
-	if all := v.periods(); len(all) > 0 {
-		s.Period = all[0].run
-		s.Left = all[0].left
-
-		// A run in data of 0.2 is not in the history.
-		if v.find(s.Period.ID) == nil {
-			s.Runs = append(s.Runs, *s.Period)
+	var longest period
+	for range v.eachPlace {
+		err = cmp.Or(err, v.refresh(ctx))
+		if all := v.periods(); len(all) > 0 && all[0].left > longest.left {
+			longest = all[0]
 		}
+	}
+	s.Period = longest.run
+	s.Left = longest.left
+
+	// A run in data of 0.2 is not in the history.
+	if s.Period != nil && v.find(s.Period.ID) == nil {
+		s.Runs = append(s.Runs, *s.Period)
 	}
 
 	for _, r := range slices.Backward(v.runs) {

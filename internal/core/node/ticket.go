@@ -39,6 +39,7 @@ func (d *Deployment) takeCall(t *Token, ttl time.Duration) backend.Call {
 	k.KeepFor = d.MarkTTL()
 	// Without its record a ticket is refused, unless it is from a version that wrote none.
 	k.NeedsRecord = t.Redeems.NeedsRecord
+	k.FollowsCopy = t.Redeems.FollowsCopy
 	return k
 }
 

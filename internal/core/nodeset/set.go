@@ -347,6 +347,26 @@ func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 // the text given to WithBucket, or "" if there is none.
 func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
 
+// Places returns the values of bucket under which a call finds the keys and records of a lock: "" for the lock's own
+// bucket, and then the text given to WithBucket, if that leads elsewhere. Clients of 0.8 with that option use only the
+// second, and all callers without it only the first.
+func (s *Set) Places(name, bucket string) []string {
+	if bucket == "" || len(s.SameSites(s.Prefix+name, bucket)) == len(s.Voters) { //mutant:OnlyOwnBucket true
+		return []string{""}
+	}
+	return []string{"", bucket}
+}
+
+// SameSites returns the nodes on which two routing keys lead to the same voter. Only a Cluster has several.
+func (s *Set) SameSites(a, b string) (nodes []int) {
+	for i, v := range s.Voters {
+		if v.ForKey(a) == v.ForKey(b) {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
 // VoterFor returns the voter of node i that handles the named lock. For a Cluster's vote that is the voter of the
 // lock's bucket.
 func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {

@@ -18,6 +18,7 @@ const FenceBlock = MaxHandOvers + 1
 // Fence holds the fencing token of an attempt, and the write-back round that the token may need.
 type Fence struct {
 	fencing.Attempt
+	AtLeast   int64      // the lowest end of the block that SettleFence may choose; for the parts of one lease
 	WriteTo   []bool     // by node: send the write-back there, since the node granted the lock or still may
 	WriteBack vote.Round // the zero Round if none is needed
 }
@@ -59,9 +60,10 @@ func (s *State) SettleFence() bool {
 	}
 
 	isStored := f.ChooseBlock(s.Round.Votes, s.Round.Need)
-	if isStored {
+	if isStored && f.Value >= f.AtLeast {
 		return true
 	}
+	f.Value = max(f.Value, f.AtLeast)
 
 	// The write-back needs a quorum of its own, so that every later quorum has a node that knows the token.
 	//mutant:NoWriteBack return true

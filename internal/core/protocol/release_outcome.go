@@ -37,10 +37,11 @@ func (s *State) RecordRelease(i int, seq uint32, a *trust.Answer) ReleaseOutcome
 
 	n.Code = a.Code
 	n.Err = a.Err
-	mayLackKey := !n.Confirmed || a.Quarantined
+	mayLackKey := !n.Confirmed || n.SharesKey || a.Quarantined
 	switch {
 	case a.Code == backend.Gone && mayLackKey:
-		// This is no sign of a loss: the node never had the key, or has lost its data and grants nothing for now.
+		// This is no sign of a loss: the node never had the key, the lease has deleted it, or the node has lost its data and
+		// grants nothing for now.
 		n.Code = backend.Deleted
 	case a.Code == backend.Gone:
 		n.Err = errGone

@@ -69,6 +69,7 @@ type State struct {
 type Node struct {
 	Backing     Backing
 	Confirmed   bool         // the key is expected there: the node counted in the last successful round, or see ExpectKeysAfterGap
+	SharesKey   bool         // another part of the lease has the same key there, and deletes it first
 	owed        bool         // the node has failed the release round before this one
 	Queued      bool         // the node refused the acquire because another waiter has the turn
 	Code        backend.Code // the node's answer in the latest round

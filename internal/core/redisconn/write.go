@@ -134,9 +134,12 @@ func (c *Conn) writeSeal(k *backend.Call) {
 func (c *Conn) writeTicket(k *backend.Call) {
 	// ticket.lua takes its keys by position, and addUsedKeys omits empty ones. So only the last, FenceKey, may be "".
 	c.addUsedKeys(k.Key, k.RecordKey, k.SealKey, k.MarkKey, k.LabelKey, k.MarkerKey, k.FenceKey)
-	needsRecord := 0
-	if k.NeedsRecord {
-		needsRecord = 1
+	var needs string
+	switch {
+	case k.FollowsCopy:
+		needs = "nothing"
+	case k.NeedsRecord:
+		needs = "record"
 	}
-	c.script(ticketScript, string(k.Step), k.From, k.Token, ms(k.TTL), ms(k.KeepFor), k.Label, needsRecord, k.Fence, k.Block, ms(k.FenceTTL))
+	c.script(ticketScript, string(k.Step), k.From, k.Token, ms(k.TTL), ms(k.KeepFor), k.Label, needs, k.Fence, k.Block, ms(k.FenceTTL))
 }

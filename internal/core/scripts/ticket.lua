@@ -5,7 +5,8 @@
 -- since a server that has restarted may have lost the record that the ticket was used.
 -- KEYS: lock, record, seal, mark of the giver's token, label, crash marker [, counter]
 -- ARGV: step, the giver's token, id (the offer's id, the new token, or the final phase), ttl ms, ms to keep; for take
---       also: label ('' = none), '1' if the ticket has a record, proposal, block size, counter ttl ms
+--       also: label ('' = none), what it needs ('record', '' = a ticket without one will do, or 'nothing'), proposal,
+--       block size, counter ttl ms
 -- reply: for take, as acquire.lua with counters; otherwise {previous state, previous phase}. The states are 0 can be taken, 1
 --        being taken, 2 the lock has the token but the ticket is void, 3 gone, 4 gone and marked
 -- include lib/delete.lua
@@ -60,7 +61,10 @@ if step == 'take' then
 
   -- Only a valid ticket may replace the lock's value, which could otherwise be another holder's. If the lock has the
   -- new token already, this call is a repeat.
-  local valid = state == 0 and (phase ~= '' or ARGV[7] ~= '1') --mutant:AnyTicket type(holder) == 'string'
+  local valid = state == 0 and (phase ~= '' or ARGV[7] ~= 'record') --mutant:AnyTicket type(holder) == 'string'
+  if ARGV[7] == 'nothing' then -- the caller has redeemed the ticket in another bucket
+    valid = holder == token or not holder
+  end
   if holder ~= id and not valid then
     return {0, now}
   end

@@ -13,7 +13,7 @@ import (
 type Token struct {
 	Name       string
 	Key        string      // prefix + name
-	RoutingKey string      // selects the bucket on a Cluster: Key, or the key from WithBucket
+	RoutingKey string      // selects the bucket on a Cluster: Key, or for a copy the text of WithBucket
 	ID         string      // the value at the lock's key
 	Redeems    *Redemption // nil unless the acquire redeems a ticket
 	Label      string
@@ -100,6 +100,7 @@ type Turn struct {
 type Redemption struct {
 	From        string // the token of the lease that issued the ticket
 	NeedsRecord bool   // false for a ticket without a record, as in data of 0.2
+	FollowsCopy bool   // the attempt has redeemed the ticket of the key's copy, and needs none here
 
 	// Won is set once the attempt has become a lease. Until then, its release restores the ticket instead of deleting the
 	// lock.

@@ -63,7 +63,7 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 // BeforeRelease sends the calls that must reach the nodes before the release of h: polls that update the entries of
 // this process, and a Yield if the lock is to be left to a caller outside the queue. wanted reports that somebody has
 // asked the holder to release the lock.
-func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
+func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 
@@ -89,7 +89,7 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	}
 
 	for _, key := range h.Token.LockKeys() {
-		c := QueueCall(backend.Yield, key, bucket)
+		c := QueueCall(backend.Yield, key, "")
 		c.Token = h.Token.ID
 		c.TTL = ls.yieldTime()
 		// A node skips the pause if its first entry is a fair or asking one of another process, which then gets the lock

@@ -9,8 +9,8 @@ import (
 )
 
 // This file finds the sites of a lock's records on the old and the new list. In a Cluster they follow from the lock's
-// share (see cluster.Share), which is a hash of its key or of the text given to WithBucket. No server stores that text,
-// so the share is inferred from the buckets in which the records were found.
+// share (see cluster.Share), which is a hash of its key, and for copies of the text given to WithBucket. No server stores
+// that text, so the share of copies is inferred from the buckets in which the records were found.
 
 // sitesOf returns the sites of set that store the locks of a share. votesOf gives the number of votes of each Cluster.
 func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (sites []site) {
@@ -57,34 +57,42 @@ func (mv *move) locate(name string, found []site) (from, to []site) {
 	return from, to
 }
 
-// sharesOf returns the shares that best explain the buckets in which a lock's keys were found. It prefers the share
-// that this client would use, unless another explains more of the buckets and covers a majority of the votes. There may
-// be several results, because several shares can map to the same bucket.
-func (mv *move) sharesOf(name string, found []site) []int {
-	own := cluster.Share(mv.To.RoutingKey(name, mv.To.Bucket))
+// sharesOf returns the shares of a lock's places: those that this client would use, and that of another caller's
+// WithBucket. That is the share which best explains the other buckets in which keys were found, if it covers a majority of
+// the votes. There may be several, because several shares can map to the same bucket.
+func (mv *move) sharesOf(name string, found []site) (shares []int) {
+	unexplained := slices.DeleteFunc(slices.Clone(found), func(at site) bool { return at.Config().Kind != trust.Bucket })
+	for _, bucket := range mv.To.Places(name, mv.To.Bucket) {
+		share := cluster.Share(mv.To.RoutingKey(name, bucket))
+		shares = append(shares, share)
+		known := sitesOf(mv.From, share, mv.oldVotes)
+		unexplained = slices.DeleteFunc(unexplained, func(at site) bool { return slices.Contains(known, at) })
+	}
+	if len(unexplained) == 0 {
+		return shares
+	}
+
 	votes := 0
 	for _, owners := range mv.From.Owners {
 		votes += mv.oldVotes(owners)
 	}
 
-	explained := func(share int) int {
+	var best []int
+	most := votes/2 + 1
+	for share := range cluster.Buckets {
 		withKeys := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
 			return at.Config().Kind != trust.Bucket || !slices.Contains(found, at)
 		})
-		return len(withKeys)
-	}
+		explainsMore := slices.ContainsFunc(withKeys, func(at site) bool { return slices.Contains(unexplained, at) })
 
-	// Another share must exceed half of the votes to win. The search is skipped if our own explains all of them.
-	best := []int{own}
-	most := max(explained(own), votes/2)
-	for share := 0; share < cluster.Buckets && explained(own) < votes; share++ {
-		switch n := explained(share); {
-		case n > most:
+		switch {
+		case !explainsMore:
+		case len(withKeys) > most:
 			best = []int{share}
-			most = n
-		case n == most && best[0] != own:
+			most = len(withKeys)
+		case len(withKeys) == most:
 			best = append(best, share)
 		}
 	}
-	return best
+	return append(shares, best...)
 }
