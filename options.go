@@ -210,6 +210,9 @@ func WithGroupName(name string) Option {
 // or evicts keys votes at once, so two holders are possible after any of these. A server whose INFO does not
 // identify it, such as Redis Cloud, votes too. The mode is part of the seal, so clients with and without the
 // option cannot share a deployment. A server that evicts keys does not need it: see [WithCacheMode].
+//
+// After a restart, a failover or a flush, fencing tokens skip ahead, so that two holders get different ones. A resource
+// that checks them thus needs no quarantine; docs/service.md#not-waiting-for-a-quarantine has the conditions.
 func WithBestEffort() Option {
 	return lockerOption(func(s *settings) { s.bestEffort = true })
 }
