@@ -140,7 +140,7 @@ func TestBreak_ReportsNoReleaseIfTheHolderChanged(t *testing.T) {
 	held := func(token string) redlock.Status {
 		return redlock.Status{Known: true, Held: true, Token: token, Label: "host " + token, Nodes: []redlock.NodeStatus{{Token: token}}}
 	}
-	err := (&breakCmd{Name: "job", Token: "a"}).report(a, held("a"), held("b"), false)
+	err := (&breakCmd{Name: "job", Token: "a"}).report(a, held("a"), held("b"), false, false)
 	require.Equal(t, exitError(exitHeld), err)
 	require.Contains(t, a.finalError.String(), "by host b")
 }
