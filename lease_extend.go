@@ -28,7 +28,7 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 		}
 
 		isRetry = true
-		return h.driver.atOnce(func(ld *leaseDriver) error { return ld.extend(ctx, clock.CeilMillis(ttl), h.gen) })
+		return h.driver.atOnce(func(ld *leaseDriver) error { return ld.extendOrRefill(ctx, clock.CeilMillis(ttl), h.gen) })
 	})
 	return h.explainReleased(h.advise(err, deadline))
 }

@@ -63,6 +63,30 @@ func (ld *leaseDriver) lengthen(ctx context.Context, gen uint32) error {
 	return err
 }
 
+// refillRounds is how many rounds follow one that finds the keys forgotten: one sets them, and one counts them.
+const refillRounds = 2
+
+// extendOrRefill is extend, which goes on if a quorum has forgotten a long mutex of package redsync. Its program would take
+// the error for a loss, although the next refreshes put the keys back.
+func (ld *leaseDriver) extendOrRefill(ctx context.Context, ttl time.Duration, gen uint32) error {
+	err := ld.extend(ctx, ttl, gen)
+	for range refillRounds {
+		if err == nil || ctx.Err() != nil || !ld.isRefillable() {
+			break
+		}
+		err = ld.extend(ctx, ttl, gen)
+	}
+	return err
+}
+
+// isRefillable is [protocol.State.IsRefillable] now.
+func (ld *leaseDriver) isRefillable() bool {
+	now := clock.Read(ld.l.settings.clock)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return ld.state.IsRefillable(now.Instant)
+}
+
 // isKeptAlive reports whether the scheduler renews or refreshes the lease. ld.mu must be held.
 func (ld *leaseDriver) isKeptAlive() bool {
 	// Even without renewal long keys are refreshed, since a node that loses them is quarantined only for a max TTL.

@@ -36,6 +36,9 @@ type Mutex struct {
 	mu    sync.Mutex
 	value string // of the most recent lock, or from WithValue
 	lease *redlock.Lease
+	// refuted is the end of the lease's validity when a call last found the lock gone, although the lease went on. A later
+	// Lock or Extend has another end.
+	refuted time.Time
 }
 
 // Name returns the mutex's name, which is its key on the servers.
@@ -48,13 +51,33 @@ func (m *Mutex) Value() string {
 }
 
 // Until returns the time until which the lock is valid: the expiry, minus the drift, after this mutex's last Lock or
-// Extend. It returns the zero time before the first of those.
+// Extend. It returns the zero time before the first of those. Once a refresh ([WithExpiry]) or a call has found the lock
+// lost, it returns a time in the past.
 func (m *Mutex) Until() time.Time {
-	lease := m.Lease()
+	m.mu.Lock()
+	lease, refuted := m.lease, m.refuted
+	m.mu.Unlock()
 	if lease == nil {
 		return time.Time{}
 	}
-	return lease.Until().Add(-clock.Scale(m.expiry, m.drift-ownDrift))
+
+	until := lease.Until()
+	if wasTaken(lease.Err()) || until.Equal(refuted) {
+		return until.Add(-m.expiry) // not the zero time, from which a program's sums would overflow
+	}
+	return until.Add(-clock.Scale(m.expiry, m.drift-ownDrift))
+}
+
+// refute makes Until report that the servers no longer have the lock of lease, which may be nil.
+func (m *Mutex) refute(lease *redlock.Lease) {
+	if lease == nil {
+		return
+	}
+
+	until := lease.Until()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.refuted = until
 }
 
 // Lease returns the underlying lease, for features that redsync lacks, such as a context that is cancelled at the
@@ -210,8 +233,10 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 
 	hasQuorum := found.Known || found.InDoubt
 	for _, node := range found.Nodes {
-		// Without a quorum of answers, the lock may still stand on the servers that were silent.
-		mayHaveIt := node.Err != nil && !hasQuorum
+		// Without a quorum of answers, the lock may still stand on the servers that were silent. Its holder may also be about
+		// to put it back on those in quarantine, which the mark of a Break prevents.
+		isUnknown := node.Err != nil || node.Quarantined
+		mayHaveIt := isUnknown && !hasQuorum
 		if node.Token == value || mayHaveIt {
 			err = k.locker.Break(diag.Verbatim(ctx), m.name, value)
 			if errors.Is(err, redlock.ErrHeld) {
@@ -249,7 +274,10 @@ func (m *Mutex) ExtendContext(ctx context.Context) (bool, error) {
 		}
 
 		switch {
-		case errors.Is(err, redlock.ErrLost), errors.Is(err, redlock.ErrReleased), errors.Is(err, redlock.ErrHeld):
+		case errors.Is(err, redlock.ErrHeld):
+			m.refute(m.Lease())
+			return k.taken(errors.Join(ErrExtendFailed, err))
+		case errors.Is(err, redlock.ErrLost), errors.Is(err, redlock.ErrReleased):
 			return k.taken(errors.Join(ErrExtendFailed, err))
 		default:
 			return k.failure(err)
@@ -377,6 +405,10 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 		if err == nil {
 			valid, err = m.isValid(ctx, k, found.Held && found.Token == value)
 		}
+		if err == nil && found.Known && !valid {
+			m.refute(lease)
+		}
+
 		switch {
 		case err != nil || valid || found.Known:
 			return err

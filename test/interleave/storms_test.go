@@ -53,6 +53,7 @@ var storms = []storm{
 	{"late", "longtickets", nil},
 	{"late", "redsync", nil},
 	{"rolling", "redsync", []mutant.Mutant{"NoRefresh", "NoRefillInQuarantine"}},
+	{"amnesia", "redsync", []mutant.Mutant{"ForgottenIsLost", "NoQuorumRefill"}},
 	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority"}},
 }
 

@@ -42,7 +42,8 @@ var gateChecks = []check{
 	{model: "stranger", scope: "no name leads home in a long outage", defines: []string{"BREAK=SHORT_DOUBT"}, breaks: true},
 	{model: "stranger", scope: "strangers have all addresses", defines: []string{"BREAK=ONE_ADDRESS_KEPT"}, breaks: true},
 	{model: "stranger", scope: "reached: a client follows to a new Cluster", defines: []string{"REACH=1"}, breaks: true},
-	{model: "alone", scope: "1 node, 2 mutexes, no loss after a Break"},
+	{model: "alone", scope: "1 node, 2 mutexes, outages, Breaks and unlocks"},
+	{model: "alone", scope: "an outage after a holder was cut off", defines: []string{"LATE_OUTAGES=true"}, breaks: true},
 	{model: "alone", scope: "the node forgets a Break", defines: []string{"FORGETS_BREAKS=true"}, breaks: true},
 	{model: "record", scope: "a node loses what only one other has", defines: []string{"LOSSES=1"}, breaks: true},
 }

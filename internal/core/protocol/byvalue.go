@@ -53,8 +53,20 @@ func (s *State) onlyChecksValue() bool { return s.TrustsExpiry() && s.IsRefresh(
 func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() }
 
 // planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
-// form a quorum between two successful rounds.
+// form a quorum between two successful rounds, unless no node can remember an unlock (forgotten.go).
 func (s *State) planRefills(now clock.Instant) {
+	if s.TrustsExpiry() {
+		s.Long.refillsAll = s.mayRefillAll(now)
+	}
+	if s.refillsAll() {
+		for i := range s.Nodes {
+			n := &s.Nodes[i]
+			n.Refills = n.hasForgotten() && n.Code != backend.Readded
+			n.Refilled = n.Refilled || n.Refills
+		}
+		return
+	}
+
 	// The keys of this lock last for at most the max TTL. The nodes that missed the last successful round are a
 	// minority, so their keys cannot revive the lock. Without those keys, the lock could stay on a bare quorum, and be
 	// lost with one restart.
@@ -86,8 +98,11 @@ func (s *State) planRefills(now clock.Instant) {
 	}
 }
 
+// refillsAll reports whether the latest round refills every node that has forgotten the key.
+func (s *State) refillsAll() bool { return s.Long != nil && s.Long.refillsAll }
+
 // hasLostKey reports whether node i lacked the key in the latest round, with a sign that no unlock has deleted it: the
-// node is in quarantine, or a quorum had the value. Refreshes need that sign because they go on after an unlock by value.
+// node has forgotten it, or a quorum had the value. Refreshes need that sign because they go on after an unlock by value.
 func (s *State) hasLostKey(i int) bool {
 	//mutant:RefillsBlindly return true
 	if s.Nodes[i].Code != backend.Broken {
@@ -95,13 +110,13 @@ func (s *State) hasLostKey(i int) bool {
 	}
 
 	// A lock on a bare quorum finds no quorum after one restart, so the quarantine alone has to be enough.
-	restarted := s.Nodes[i].Quarantined //mutant:NoRefillInQuarantine false
+	restarted := s.Nodes[i].hasForgotten() //mutant:NoRefillInQuarantine false
 	foundQuorum := !s.InFlight && s.FailedExtends == 0
 	return restarted || foundQuorum
 }
 
 // hasGap reports whether the lease has long keys, and its last successful round is a max TTL ago. The nodes may have
-// forgotten an unlock since, so a round must find the value on a quorum before any key is refilled.
+// forgotten an unlock since, so a round must find the value on a quorum, or hear from all nodes, before any key is refilled.
 func (s *State) hasGap(now clock.Instant) bool {
 	return s.NeedsRefresh() && now.LongestSince(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
 }
@@ -136,7 +151,13 @@ func (s *State) MaySetKey(i int, now clock.Instant) bool {
 	if !s.limitsRefills() {
 		return true
 	}
-	return s.Nodes[i].Refills && !s.hasGap(now)
+
+	// After its quarantine the node may have granted the lock to another, who has since released it.
+	n := &s.Nodes[i]
+	if s.refillsAll() {
+		return n.Refills && now.Mono < n.amnesia.until //mutant:RefillsLate n.Refills
+	}
+	return n.Refills && !s.hasGap(now)
 }
 
 // AwaitsRefill reports whether the latest round found a long key absent and was not meant to set it, or has set it.

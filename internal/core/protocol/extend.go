@@ -100,7 +100,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *trust.Answer, now clock.Momen
 	n.Code = a.Code
 	n.Err = s.whyUncounted(i, a, now.Instant)
 	n.Counted = n.Err == nil
-	n.Quarantined = a.Quarantined
+	s.recordAmnesia(i, a, now.Instant)
 
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
@@ -194,21 +194,26 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 		}
 		s.commitExtend(now)
 		return ExtendKept
+	case s.isMissingOnQuorum() && s.AwaitsAny():
+		// The nodes have only forgotten the key. Whether they may be refilled depends on the answers of all others.
+		return ExtendOpen
 	case uncounted > len(s.Nodes)-need:
 		return s.failExtend()
 	}
 	return ExtendOpen
 }
 
-// isGone reports whether the latest round has found the key gone from a quorum.
-func (s *State) isGone() bool {
+// isGone reports whether the latest round has found the lease lost.
+func (s *State) isGone() bool { return s.isMissingOnQuorum() && !s.isOnlyForgotten() }
+
+// isMissingOnQuorum reports whether the latest round has found the key gone from a quorum.
+func (s *State) isMissingOnQuorum() bool {
 	gone := 0
 	for i := range s.Nodes {
 		// Only a node that had the key can have lost it. The others are no sign that the lease was taken.
 		n := &s.Nodes[i]
 		hadKey := n.Confirmed //mutant:LostByStrangers true
-		lostKey := n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken
-		if hadKey && lostKey {
+		if hadKey && lacksKey(n.Code) {
 			gone++
 		}
 	}

@@ -26,6 +26,7 @@ type Long struct {
 	refreshedAt clock.Instant // the start of the last successful round
 	asked       time.Duration // the TTL that the latest round was asked for, or Refresh
 	unawaited   Validity      // the first lengthening, if the holder got the lease without its answers
+	refillsAll  bool          // the latest round may refill a quorum (forgotten.go)
 }
 
 // Expiry returns for how long a quorum has confirmed that the keys stay. Until one has, they may stay for as long as the

@@ -67,18 +67,18 @@ type State struct {
 
 // Node is a token's state for one node.
 type Node struct {
-	Backing     Backing
-	Confirmed   bool         // the key is expected there: the node counted in the last successful round, or see ExpectKeysAfterGap
-	SharesKey   bool         // another part of the lease has the same key there, and deletes it first
-	owed        bool         // the node has failed the release round before this one
-	Queued      bool         // the node refused the acquire because another waiter has the turn
-	Code        backend.Code // the node's answer in the latest round
-	Counted     bool         // the node's answer to the latest extend round counts
-	Quarantined bool         // the node was in quarantine at its last answer to an extend
-	Refills     bool         // the latest extend round is meant to set an absent key there; see MaySetKey
-	Refilled    bool         // a long key may have been set again there since the last successful round began
-	ReaddedIn   uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
-	Err         error        // why the node's answer does not count
+	Backing   Backing
+	Confirmed bool         // the key is expected there: the node counted in the last successful round, or see ExpectKeysAfterGap
+	SharesKey bool         // another part of the lease has the same key there, and deletes it first
+	owed      bool         // the node has failed the release round before this one
+	Queued    bool         // the node refused the acquire because another waiter has the turn
+	Code      backend.Code // the node's answer in the latest round
+	Counted   bool         // the node's answer to the latest extend round counts
+	amnesia   amnesia      // whether the node lacks the key because it has lost data (forgotten.go)
+	Refills   bool         // the latest extend round is meant to set an absent key there; see MaySetKey
+	Refilled  bool         // a long key may have been set again there since the last successful round began
+	ReaddedIn uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
+	Err       error        // why the node's answer does not count
 }
 
 // IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity

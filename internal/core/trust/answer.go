@@ -20,6 +20,7 @@ type Answer struct {
 	Err         error          // why the call failed, or why it does not count
 	Left        time.Duration  // remaining quarantine of the node, or zero
 	Quarantined bool           // the node is in quarantine
+	Loss        uint32         // in quarantine: changes whenever the node may have lost data again
 	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
 	LostAt      time.Duration  // for an acquire with best effort: when the node was last found to have lost locks; 0 for never
 	Reply       *backend.Reply // the node's reply; nil if there was none
@@ -43,7 +44,7 @@ type Request struct {
 
 // Answer returns the answer to q, whose batch has the verdict v. broken is the error that has ended the connection, or nil.
 func (n *State) Answer(v *Verdict, q Request, r *backend.Reply, broken error, now clock.Moment) Answer {
-	a := Answer{Code: r.Code, Reply: r, Quarantined: v.quarantined, Left: v.left}
+	a := Answer{Code: r.Code, Reply: r, Quarantined: v.quarantined, Left: v.left, Loss: v.loss}
 	switch r.Code {
 	case backend.Error:
 		a.Err = n.keys().Explain(r.Err)

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"errors"
+	"hash/crc32"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -25,8 +26,9 @@ type Verdict struct {
 	err              error         // the reason if !ok
 	left             time.Duration // remaining quarantine
 	quarantined      bool
-	renews           bool // extends count although !ok: only the seals of retired nodes block the votes
-	oldMasterStopped bool // no replaced master grants locks during this quarantine
+	loss             uint32 // see [Answer.Loss]
+	renews           bool   // extends count although !ok: only the seals of retired nodes block the votes
+	oldMasterStopped bool   // no replaced master grants locks during this quarantine
 
 	sent   clock.Instant // when the batch was sent
 	lostAt time.Duration // for Answer.LostAt
@@ -67,6 +69,11 @@ func (n *State) JudgeBatch(b Batch, now clock.Moment) (v Verdict) {
 		//mutant:ResumedUnchecked v = Verdict{ok: true}
 	default:
 		v = n.readClosingCheck(b, now)
+	}
+
+	// A flush takes the seal. A restart, a promotion and an eviction change the replication ID.
+	if v.quarantined {
+		v.loss = crc32.ChecksumIEEE([]byte(b.Check.Seal + b.Check.Replid))
 	}
 
 	v.IsProvisional = v.IsProvisional || v.NeedsHello

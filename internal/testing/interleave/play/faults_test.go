@@ -51,6 +51,7 @@ var faultSets = map[string]faultSet{
 	"break":    {inject: (*storm).breakLeases},
 	"outage":   {inject: (*storm).cutOffHolders, tidy: true},
 	"rolling":  {prepare: (*storm).endStalls, inject: (*storm).restartInTurn},
+	"amnesia":  {prepare: (*storm).keepFewNodes, inject: (*storm).forgetTogether},
 	"unlock":   {prepare: (*storm).endHolds, inject: (*storm).unlockByValue},
 
 	"setback":       {inject: (*storm).setClocksBack},

@@ -6,13 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 	"github.com/redlock-go/redlock/redsync"
 )
 
 // This file is the storms of package redsync, whose leases are valid for their whole expiry. On plain servers they suit
-// only faults that lose no data during a gap in the refreshes. For failovers see isUnprotected.
+// only faults that lose no data while the holder is cut off. For failovers see isUnprotected.
 
 // mutex returns a mutex of the contested lock, whose expiry outlasts any run on plain servers. On a group the expiry is
 // shorter, because a replica may keep a key that was unlocked by its value, which then blocks the lock until it expires.
@@ -75,6 +76,36 @@ func (s *storm) awaitSettledMutex() {
 	}
 }
 
+// keepFewNodes is endStalls, and leaves a single server in half of the runs.
+func (s *storm) keepFewNodes() {
+	s.endStalls()
+	if s.rand.IntN(2) == 0 {
+		s.nodes = s.nodes[:1]
+	}
+}
+
+// forgetTogether makes a quorum of the nodes, or more, lose their data at once: by a flush, or by a restart whose outage may
+// outlast the max TTL.
+func (s *storm) forgetTogether() {
+	for range 2 {
+		s.awaitSettledMutex()
+		hit := s.nodes[s.rand.IntN(len(s.nodes)-len(s.nodes)/2):]
+		forget := (*memnode.Node).Flush
+		if s.rand.IntN(3) > 0 {
+			forget = (*memnode.Node).Forget
+			for _, n := range hit {
+				n.Kill()
+			}
+			interleave.Sleep(s.upTo(2 * stormTTL))
+		}
+
+		for _, n := range hit {
+			forget(n)
+		}
+		interleave.Sleep(seal.Quarantine(stormTTL) + stormTTL)
+	}
+}
+
 // unlockByValue unlocks a mutex behind its holder's back, in one of the scenes of test/model/refill.pml. The run has no
 // other callers, whose keys would keep the value from coming back.
 func (s *storm) unlockByValue() {
@@ -93,9 +124,9 @@ func (s *storm) unlockByValue() {
 	interleave.Sleep(stormTTL / 3) // no successful round overlaps the unlock
 
 	switch s.rand.IntN(3) {
-	case 0: // on all nodes, which then forget it
+	case 0: // on all nodes, of which all but one forget it
 		_, _ = s.processes[1].mutex(redsync.WithValue(value)).Unlock()
-		for _, n := range s.nodes {
+		for _, n := range s.nodes[1:] {
 			n.Forget()
 		}
 	case 1: // on a bare quorum, of which one node restarts after a gap
