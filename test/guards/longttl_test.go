@@ -214,7 +214,7 @@ func scenarioMutexOnBareQuorum(t *testing.T) string {
 }
 
 // scenarioMutexWonInRollingRestart: a mutex is won while a node is down. Each node stops soon after the one before it
-// has returned.
+// has returned, and the last stays out of the holder's reach.
 func scenarioMutexWonInRollingRestart(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		l, cutOff := partitioned(t, mems)
@@ -228,23 +228,26 @@ func scenarioMutexWonInRollingRestart(t *testing.T) string {
 		cutOff(2)
 		time.Sleep(10 * time.Second)
 		mems[2].Forget()
-		cutOff()
 		return sinIfLockedBeside(t, mems, holder)
 	})
 }
 
-// scenarioRestartAfterRefill: a mutex is won on a bare quorum, whose nodes restart from a second after the third has
-// got its key for the second time. The first time, the early renewal of any lease makes that key count.
+// scenarioRestartAfterRefill: a mutex is won on a bare quorum. The third node gets its key for the second time; the first
+// time, the early renewal of any lease makes that key count. A second later another node restarts out of the holder's reach,
+// and then the holder exits.
 func scenarioRestartAfterRefill(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
 		mems[2].Put("lock:x", "other", time.Second)
-		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
+		holder := lockLong(t, l)
 		time.Sleep(5 * time.Second)
 		mems[2].Delete("lock:x")
 		time.Sleep(3500 * time.Millisecond)
+
+		cutOff(0)
 		mems[0].Forget()
 		time.Sleep(15 * time.Second)
-		mems[1].Forget()
+		require.NoError(t, l.Close())
 		return sinIfLockedBeside(t, mems, holder)
 	})
 }

@@ -34,9 +34,10 @@ func sameValue() redsync.Option {
 	return redsync.WithGenValueFunc(func() (string, error) { return "same", nil })
 }
 
-// sinIfLockedBeside lets a new process try the lock that holder relies on.
+// sinIfLockedBeside lets a new process try the lock that holder relies on. A program need not call Until again, so a loss
+// that it would report is no excuse.
 func sinIfLockedBeside(t *testing.T, mems []*memnode.Node, holder *redsync.Mutex) string {
-	if mutexIn(t, mems, redsync.WithTries(200)).Lock() == nil && time.Now().Before(holder.Until()) {
+	if mutexIn(t, mems, redsync.WithTries(200)).Lock() == nil && time.Now().Before(holder.Lease().Until()) {
 		return "two hold the lock"
 	}
 	return ""

@@ -54,7 +54,7 @@ var storms = []storm{
 	{"late", "redsync", nil},
 	{"rolling", "redsync", []mutant.Mutant{"NoRefresh", "NoRefillInQuarantine"}},
 	{"amnesia", "redsync", []mutant.Mutant{"ForgottenIsLost", "NoQuorumRefill"}},
-	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority"}},
+	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority", "SilenceAgrees"}},
 }
 
 // failovers are the storms on a Sentinel group, an endpoint or a Cluster. Each failover of the first two meets each kind of

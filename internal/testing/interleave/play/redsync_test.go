@@ -124,9 +124,9 @@ func (s *storm) unlockByValue() {
 	interleave.Sleep(stormTTL / 3) // no successful round overlaps the unlock
 
 	switch s.rand.IntN(3) {
-	case 0: // on all nodes, of which all but one forget it
+	case 0: // on all nodes, of which all forget it but one that the holder reaches last
 		_, _ = s.processes[1].mutex(redsync.WithValue(value)).Unlock()
-		for _, n := range s.nodes[1:] {
+		for _, n := range slices.Concat(s.nodes[:1], s.nodes[2:]) {
 			n.Forget()
 		}
 	case 1: // on a bare quorum, of which one node restarts after a gap
