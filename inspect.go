@@ -160,6 +160,8 @@ const maxToken = 512
 // without a token ([Status.Foreign]). On a Cluster it also deletes the plain key of a mutex, which go-redsync locks, unless
 // that key's master is down. Without the right to that key the error is [ErrConfig], and the lock's other keys are gone.
 //
+// A long mutex of package redsync comes back if the servers lose their data before its holder has noticed the Break.
+//
 // Break wakes the lock's first waiter. Unlike a release it does not reserve the lock for that waiter.
 //
 // Break returns nil if a quorum confirms that this holder does not hold the lock, whether or not it did before.

@@ -13,8 +13,9 @@
 //   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine
 //     (docs/topologies.md#what-an-outage-costs). For a full cache, see [redlock.WithCacheMode] and [Over].
 //   - A lock with an expiry above the max TTL ([redlock.WithMaxTTL]) is refreshed while the program keeps the mutex, so
-//     it survives if the servers restart one at a time. Once it has gone a max TTL without a refresh, a server that
-//     restarts empty can let a second holder in, as with redsync.
+//     it survives a restart, a flush, an eviction or a failover. A Break that the servers forget is then undone. Once the
+//     refreshes have stopped, a server that restarts empty can let a second holder in, as with redsync.
+//   - Until returns a time in the past once the lock is known to be lost.
 //   - Lock waits out a quarantine if no server shows a holder. A release wakes it, and waiting processes take turns.
 //   - [New] uses the empty key prefix. All programs with that prefix in a server's database must have the same servers,
 //     mode and max TTL, even if their lock names differ. For a prefix of your own, use [Over].
