@@ -46,11 +46,12 @@ func (a *attempt) becomePart(p *part) {
 	a.part = p
 	s.Name = strings.Join(p.whole.names, ", ")
 	s.RoutingKey = cmp.Or(p.place.bucket, s.Key)
+	//mutant:NoOwnKey s.RoutingKey = cmp.Or(a.opts.bucket, s.Key)
 	if s.Fence != nil {
 		s.Fence.Block = 1 // parts are never handed over
 	}
 	for _, i := range p.place.overlaps {
-		s.Nodes[i].SharesKey = true //mutant:OverlapIsLoss skip
+		s.Nodes[i].SharesKey = true //mutant:OverlapIsLoss _ = i
 	}
 
 	// Only the ticket of the copy can be used up. One that a client of 0.8 has issued has no own key at all.

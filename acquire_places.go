@@ -45,6 +45,7 @@ func (r *request) places() []place {
 	}
 
 	// Each place gets a copy of its own. With one for all, a node could have only some keys in common with the own ones.
+	//mutant:NoCopy if r.kind != kindMulti { return nil }
 	for _, own := range all {
 		name := own.names[0]
 		for _, bucket := range nodes.Places(name, r.opts.bucket)[1:] {

@@ -32,7 +32,7 @@ var offPath = []mutant.Mutant{
 	// A waiter is late, or out of turn.
 	"NoPassOn", "ReadersPass", "ArrivalTicket", "NoLeave", "NoStandBack", "NoYield", "NoNotify",
 	"InheritedNumber", "KeepsPlace", "HopelessFirst", "DepartedTurn", "AskerBehind", "NoPrune", "NoPoll", "FreshTicket",
-	"EndlessGather", "NoGather",
+	"EndlessGather", "NoGather", "StaysInLine",
 
 	// A fencing token falls.
 	"NoWriteBack", "LoneWriteBack", "AnyFence", "BlockStart", "CountersStay", "ShortCopy", "SlowClocks", "FarCopy", "EvictedCounterMoved",

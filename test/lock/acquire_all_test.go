@@ -137,43 +137,32 @@ func TestAcquireAll_TakesAtMost128Names_OnRedis(t *testing.T) {
 	require.Empty(t, s.Token)
 }
 
-func TestAcquireAll_NeedsOneBucketInACluster_OnRedis(t *testing.T) {
+func TestAcquireAll_TakesAnyNamesOnACluster_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0)
-	opts := withTTLs(2*time.Second, redlock.WithFencing())
+	opts := withTTLs(5*time.Second, redlock.WithFencing())
 	plain, pinned := locktest.OverCluster(t, c, 3, opts...), locktest.OverCluster(t, c, 3, append(opts, redlock.WithBucket("orders"))...)
 	require.NoError(t, plain.InitForce(t.Context()))
-	names := []string{locktest.NameInBucket(t, 3), locktest.NameInBucket(t, 40), "a", "b"}
+	names := accounts(128)
 
-	_, err := plain.AcquireAll(t.Context(), names)
-	requireError(t, err, redlock.ErrConfig, names[0], names[1])
-	require.Equal(t, 2, strings.Count(err.Error(), " bucket "), "it names both: %v", err)
-	require.ErrorContains(t, err, "WithBucket")
+	for _, pair := range [][2]*redlock.Locker{{plain, pinned}, {pinned, plain}} {
+		holder, other := pair[0], pair[1]
 
-	one := acquire(t, plain, "a", redlock.WithBucket("orders"))
-	require.ErrorIs(t, errOf(pinned.AcquireAll(t.Context(), names, redlock.WithWait(100*time.Millisecond))), redlock.ErrHeld, "one of them is held")
-	require.NoError(t, one.Release(t.Context()))
+		one := acquire(t, other, names[7])
+		requireError(t, errOf(holder.AcquireAll(t.Context(), names, redlock.WithWait(0))), redlock.ErrHeld, names[7])
+		require.NoError(t, one.Release(t.Context()))
 
-	all := acquireAll(t, pinned, names, redlock.WithLabel("me"))
-	require.Greater(t, all.Fence(), one.Fence())
-	for _, name := range names {
-		require.ErrorIs(t, errOf(plain.TryAcquire(t.Context(), name, redlock.WithBucket("orders"))), redlock.ErrHeld)
-		s := statusOf(t, pinned, name)
-		require.Equal(t, all.Token(), s.Token)
-		require.Equal(t, "me", s.Label)
-		s = statusOf(t, plain, name)
-		require.Empty(t, s.Token, "the name's own bucket is another one")
+		all := acquireAll(t, holder, names)
+		require.Greater(t, all.Fence(), one.Fence())
+		for _, name := range names {
+			require.ErrorIs(t, errOf(other.TryAcquire(t.Context(), name)), redlock.ErrHeld)
+		}
+		require.NoError(t, all.Extend(t.Context(), 5*time.Second))
+
+		require.NoError(t, other.Break(t.Context(), names[9], all.Token()))
+		require.ErrorIs(t, all.Release(t.Context()), redlock.ErrLost)
 	}
-	require.NoError(t, all.Extend(t.Context(), 2*time.Second))
-	require.NoError(t, all.Release(t.Context()))
-	require.ErrorIs(t, errOf(plain.AcquireAll(t.Context(), []string{"b", names[1]}, redlock.WithBucket("other\nline"))), redlock.ErrConfig)
-
-	next, err := plain.AcquireAll(t.Context(), []string{"b", names[1]}, redlock.WithBucket("orders"))
-	require.NoError(t, err, "free on all three at once")
-	require.Greater(t, next.Fence(), all.Fence())
-	require.NoError(t, pinned.Break(t.Context(), "b", next.Token()))
-	require.ErrorIs(t, next.Release(t.Context()), redlock.ErrLost)
 }
 
 // A multi-lock is never handed over, so it needs no block.
@@ -523,19 +512,6 @@ func TestAcquireAll_LetsTheEarlierCallerPoll(t *testing.T) {
 
 		w.release(held)
 		require.Equal(t, upTo(2), w.order())
-	})
-}
-
-// On a Cluster, the same name in two buckets is two locks.
-func TestAcquireAll_SharesNoPollsAcrossBuckets(t *testing.T) {
-	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
-		w.hold(hot)
-		l := w.process()
-		for who, bucket := range []string{"a", "b"} {
-			w.wait(l, besideHot(who), redlock.WithBucket(bucket))
-			w.settle()
-		}
-		require.Len(t, w.entries(0, multiKind), 2)
 	})
 }
 

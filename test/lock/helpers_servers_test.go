@@ -100,8 +100,9 @@ func (r realServers) processes(t *testing.T, n int, opts ...redlock.Option) []*r
 // clusterProcesses is processes for a Cluster. Each number of votes has its own key prefix.
 func clusterProcesses(t *testing.T, c *redisproc.Cluster, votes, n int, opts ...redlock.Option) (all []*redlock.Locker) {
 	t.Helper()
+	opts = append([]redlock.Option{locktest.NoLog, patient, redlock.WithKeyPrefix(fmt.Sprint(votes, ":"))}, opts...)
 	for range n {
-		all = append(all, locktest.OverCluster(t, c, votes, append(opts, locktest.NoLog, patient, redlock.WithKeyPrefix(fmt.Sprint(votes, ":")))...))
+		all = append(all, locktest.OverCluster(t, c, votes, opts...))
 	}
 	require.NoError(t, all[0].InitForce(t.Context()))
 	return all

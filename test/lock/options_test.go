@@ -121,7 +121,7 @@ var effects = map[string]effect{
 	"WithTTL":        {fixed(redlock.WithTTL(time.Second)), func(c *cell) bool { return time.Until(c.lease().Until()) < time.Second }},
 	"WithoutRenewal": {redlock.WithoutRenewal, func(c *cell) bool { return c.endsWithin(time.Minute) }},
 	"WithLabel":      {fixed(redlock.WithLabel("host 1")), func(c *cell) bool { c.lease(); return c.hasKey(backend.LabelKey("")) }},
-	"WithBucket":     {fixed(redlock.WithBucket("b")), func(c *cell) bool { return locktest.RoutingKeyOf(c.lease()) == "b" }},
+	"WithBucket":     {fixed(redlock.WithBucket("b")), func(c *cell) bool { return locktest.BucketOf(c.lease()) == "b" }},
 	"WithFencing":    {redlock.WithFencing, func(c *cell) bool { return c.lease().Fence() > 0 }},
 	"WithMaxHold":    {fixed(redlock.WithMaxHold(time.Second)), func(c *cell) bool { return c.endsWithin(2 * time.Second) }},
 	"WithMinHold": {fixed(redlock.WithMinHold(5 * time.Second)), func(c *cell) bool {

@@ -515,12 +515,10 @@ func TestSemaphore_IsWokenAfterASlowReleaseInACluster(t *testing.T) {
 		name           string
 		votes, wakeUps int // the latter for each vote
 		held           []string
-		opts           []redlock.Option
 	}{
-		{"one vote", 1, 2, []string{"s#0"}, nil},
-		{"three votes", 3, 2, []string{"s#0"}, nil},
-		{"the second lock of a multi-lock", 1, 2, []string{"~", "s#0"}, nil},
-		{"all in one bucket", 1, 1, []string{"s#0"}, []redlock.Option{redlock.WithBucket("b")}},
+		{"one vote", 1, 2, []string{"s#0"}},
+		{"three votes", 3, 2, []string{"s#0"}},
+		{"the second lock of a multi-lock", 1, 2, []string{"~", "s#0"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -537,7 +535,7 @@ func TestSemaphore_IsWokenAfterASlowReleaseInACluster(t *testing.T) {
 					}
 				}
 
-				a, b := locktest.OverFake(t, f.Votes(c.votes), c.opts...), locktest.OverFake(t, f.Votes(c.votes), c.opts...)
+				a, b := locktest.OverFake(t, f.Votes(c.votes)), locktest.OverFake(t, f.Votes(c.votes))
 				require.NoError(t, a.InitForce(t.Context()))
 				w := callersOnly(t)
 				defer w.callers.Wait()

@@ -442,12 +442,12 @@ func TestRelease_WakesAnotherProcess_OnRedis(t *testing.T) {
 		wakes(fmt.Sprint(n, " nodes, fair"), two, 50, waiters.PollEvery/2, redlock.WithFair())
 	}
 
-	c, last := locktest.StartCluster(t, 3, 0), "bucket"
-	for cluster.BucketFor(last, 0, 1) < 48 { // on another master than the one at which the waiters listen
-		last += "x"
+	c, prefix := locktest.StartCluster(t, 3, 0), "far:"
+	for cluster.BucketFor(prefix+"x", 0, 1) < 48 { // on another master than the one at which the waiters listen
+		prefix += ":"
 	}
 	wakes("three votes of a Cluster", clusterProcesses(t, c, 3, 2), 10, 100*time.Millisecond)
-	wakes("one vote of a Cluster", clusterProcesses(t, c, 1, 2, redlock.WithBucket(last)), 10, 100*time.Millisecond)
+	wakes("one vote of a Cluster", clusterProcesses(t, c, 1, 2, redlock.WithKeyPrefix(prefix)), 10, 100*time.Millisecond)
 }
 
 func TestRelease_WakesWhileANodeFails_OnRedis(t *testing.T) {

@@ -435,9 +435,6 @@ func TestSeveralKeysInACluster_OnEachVersion(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, all.Release(t.Context()))
 
-	_, err = l.AcquireAll(t.Context(), names)
-	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "WithBucket")
 	_, err = l.Acquire(t.Context(), strings.Repeat("x", 64<<10))
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.ErrorContains(t, err, "at most 4096 bytes")

@@ -351,7 +351,7 @@ func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.P
 // bucket, and then the text given to WithBucket, if that leads elsewhere. Clients of 0.8 with that option use only the
 // second, and all callers without it only the first.
 func (s *Set) Places(name, bucket string) []string {
-	if bucket == "" || len(s.SameSites(s.Prefix+name, bucket)) == len(s.Voters) { //mutant:OnlyOwnBucket true
+	if bucket == "" || len(s.SameSites(s.Prefix+name, bucket)) == len(s.Voters) {
 		return []string{""}
 	}
 	return []string{"", bucket}

@@ -148,7 +148,7 @@ func ConfirmedByRecord(l *redlock.Locker) (runID string) {
 	return runID
 }
 
-// RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
-func RoutingKeyOf(lease *redlock.Lease) string {
-	return *peek[string](lease, "hold", "driver", "state", "RoutingKey")
+// BucketOf returns the WithBucket of a lease.
+func BucketOf(lease *redlock.Lease) string {
+	return *peek[string](lease, "hold", "driver", "opts", "bucket")
 }

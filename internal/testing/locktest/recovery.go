@@ -13,10 +13,16 @@ import (
 // be over and the other Lockers closed. Health is called only at the end, since it reads seals that an acquire does not.
 func RegainVotes(ctx context.Context, l *redlock.Locker, sleep func(time.Duration)) error {
 	nodes := NodesOf(l)
+
+	// On a Cluster, Health checks the buckets of TryKey.
+	name := "regain"
+	for i := 0; len(nodes.SameSites(nodes.Prefix+name, nodes.Deployment.TryKey)) < len(nodes.Voters); i++ {
+		name = fmt.Sprint("regain ", i)
+	}
+
 	// The first try may meet a node that is still thought to be down or in quarantine, and so miss that it lost its data.
 	for range 2 {
-		// On a Cluster, Health checks the buckets of TryKey.
-		if lease, err := l.TryAcquire(ctx, "regain", redlock.WithBucket(nodes.Deployment.TryKey)); err == nil {
+		if lease, err := l.TryAcquire(ctx, name); err == nil {
 			sleep(nodes.Timeout) // a release cancels the acquires that have not been sent yet
 			_ = lease.Release(ctx)
 		}

@@ -27,14 +27,14 @@ const (
 // strangerNet is the network of the other Cluster.
 const strangerNet = 1
 
-// stormBucket is every Locker's WithBucket, so that all locks of a storm meet the failover.
+// stormBucket is the WithBucket of one process, whose leases therefore have two parts.
 const stormBucket = "storm"
 
 // stormCluster is a Cluster around a group.
 type stormCluster struct {
 	*locktest.FakeCluster
 	votes   int
-	bucket  int    // of the storm's locks in the first vote
+	bucket  int    // of the contested lock or the first permit, in the first vote
 	servers [2]int // the members that are the group's servers
 	peers   []int  // the other masters
 
@@ -45,7 +45,11 @@ type stormCluster struct {
 func (s *storm) addCluster() {
 	c := &stormCluster{FakeCluster: locktest.NewFakeCluster(clusterMasters+1, clusterMasters), votes: []int{1, clusterMasters}[s.rand.IntN(2)]}
 	c.stranger = locktest.NewOtherCluster(1, strangerNet)
-	c.bucket = cluster.BucketFor(stormBucket, 0, c.votes)
+	name := contested
+	if slices.Equal(s.workload.wishes, []wish{permit}) {
+		name = "s#0"
+	}
+	c.bucket = cluster.BucketFor(keyPrefix+name, 0, c.votes)
 	home := c.bucket * clusterMasters / cluster.Buckets
 	c.servers, c.peers = [2]int{home, replicaMember}, []int{(home + 1) % clusterMasters, (home + 2) % clusterMasters}
 	c.ListReplica(replicaMember, home)

@@ -31,8 +31,13 @@ func (t backedToken) conflictsWith(other backedToken) bool {
 	if t.Shared && other.Shared {
 		return false
 	}
+	if t.isCopy() != other.isCopy() { // they are different keys
+		return false
+	}
 	return slices.ContainsFunc(t.Names(), func(name string) bool { return slices.Contains(other.Names(), name) })
 }
+
+func (t backedToken) isCopy() bool { return t.RoutingKey == stormBucket }
 
 // outlastsQuorum reports whether the token is a lease that is valid for longer than a quorum backs it.
 func (t backedToken) outlastsQuorum() bool {

@@ -122,7 +122,7 @@ func (w *world) begin(set setting) *process {
 	if w.storm != nil && w.storm.faults.cache {
 		opts = append(opts, redlock.WithCacheMode())
 	}
-	if w.storm != nil && w.storm.isOnCluster() {
+	if w.storm != nil && w.storm.isOnCluster() && p.id == 1 {
 		opts = append(opts, redlock.WithBucket(stormBucket))
 	}
 	if set.list > 0 {

@@ -32,6 +32,7 @@ var options = map[string]redlock.LockOption{
 	"fair":        redlock.WithFair(),
 	"asking":      redlock.WithAsking(),
 	"fencing":     redlock.WithFencing(),
+	"bucket":      redlock.WithBucket("accounts"),
 	"wait":        redlock.WithWait(30 * time.Second),
 }
 
