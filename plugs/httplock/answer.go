@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/http"
 	"strconv"
+
+	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
 )
 
 // The defaults of the fields of [Limits].
@@ -19,18 +21,20 @@ const (
 // longestLocation limits the Location header, the only part of a receipt that a handler controls.
 const longestLocation = 512
 
+const receiptText = "the request was carried out, but its answer is not stored\n"
+
 // ErrFull is returned by [Answers.Get] for a new key when the store has reached [Limits.Keys].
 var ErrFull = errors.New("redlock: the store of answers has reached its limit of keys: raise Limits.Keys, or keep answers for a shorter time")
 
 // Limits bounds the total size of a store. A store never drops a key early, since a retry would then repeat the work.
-// The limits are not per user, so put a rate limit in front.
+// The limits are not per user, so put a rate limit in front. docs/limits.md has the memory that a full store takes.
 type Limits struct {
 	// Bytes limits the total size of the stored headers and bodies. Beyond it, the oldest responses are replaced by their
 	// receipts ([Answer.Receipt]). Responses of up to about 256 bytes are not counted or replaced, since a receipt would
-	// be as large. Zero or less means [DefaultLimitBytes].
+	// save little. Zero or less means [DefaultLimitBytes].
 	Bytes int
-	// Keys limits the number of keys, each of which takes up to about 1 KiB in addition to Bytes. At the limit, requests
-	// with a new key get 503 until old keys expire; requests in progress are still stored. Zero or less means
+	// Keys limits the number of keys, each of which takes 0.2 to 1.2 KB in addition to Bytes. At the limit, requests with
+	// a new key get 503 until old keys expire; requests in progress are still stored. Zero or less means
 	// [DefaultLimitKeys], which is enough for 11 requests a second that are kept for a day.
 	Keys int
 }
@@ -47,12 +51,14 @@ type Answer struct {
 }
 
 // Answers stores responses for as long as a client may retry a request, typically a day. All servers must share one
-// store. [Memory] serves a single process, and package redisanswers any number.
+// store. Package redisanswers serves any number of processes, and [Memory] a single one.
+//
+// Any other store gets each response under two keys, of which release 0.8 reads the shorter one. It needs limits of its own.
 type Answers interface {
 	// Get returns the response stored for key, or nil if there is none. It must see every Put that has returned, so it
 	// may not rely on a replica or a cache. An error, such as [ErrFull], prevents the request from being executed.
 	Get(ctx context.Context, key string) (*Answer, error)
-	// Put stores the response for key with all its fields, replacing any earlier one.
+	// Put stores the response for key with all its fields and headers, replacing any earlier one.
 	Put(ctx context.Context, key string, a *Answer) error
 }
 
@@ -68,10 +74,19 @@ func (a *Answer) Receipt() *Answer {
 	if location := a.Header.Get("Location"); location != "" && len(location) <= longestLocation {
 		header.Set("Location", location)
 	}
-	return &Answer{
-		Request: a.Request, Multipart: a.Multipart, Verifier: a.Verifier, Status: http.StatusGone, Header: header,
-		Body: []byte("the request was carried out, but its answer is not stored\n"),
+	if scope := a.Header.Get(stores.ScopeHeader); scope != "" {
+		header.Set(stores.ScopeHeader, scope)
 	}
+	return &Answer{Request: a.Request, Multipart: a.Multipart, Verifier: a.Verifier, Status: http.StatusGone, Header: header, Body: []byte(receiptText)}
+}
+
+// inScope returns a copy of a with the mark of scope.
+func (a *Answer) inScope(scope string) *Answer {
+	marked := *a
+	marked.Header = make(http.Header, len(a.Header)+1)
+	maps.Copy(marked.Header, a.Header)
+	marked.Header.Set(stores.ScopeHeader, scope)
+	return &marked
 }
 
 // hasSameRequest reports whether a and b belong to tries of one request. Data of 0.3 has only Request.
@@ -87,10 +102,13 @@ func (a *Answer) isTruncated() bool {
 	return err == nil && len(a.Body) < length && allowsBody
 }
 
-// size returns the bytes of the headers and the body.
+// size returns the bytes of the handler's headers and the body.
 func (a *Answer) size() int {
 	size := len(a.Body)
 	for name, values := range a.Header {
+		if name == stores.ScopeHeader {
+			continue
+		}
 		size += len(name)
 		for _, value := range values {
 			size += len(value)
@@ -102,6 +120,7 @@ func (a *Answer) size() int {
 // replay sends a stored response. It removes cookies, which data of 0.2 has.
 func (a *Answer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), withoutCookies(a.Header))
+	w.Header().Del(stores.ScopeHeader)
 	w.Header().Set(ReplayedHeader, "true")
 	w.WriteHeader(a.Status)
 	_, _ = w.Write(a.Body) //nolint:gosec // the handler's own response; a client that disconnected will retry

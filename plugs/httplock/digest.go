@@ -24,7 +24,7 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// keysOf returns the key of a request's answer and the name of its lock. They differ, because a Locker without a prefix
+// keysOf returns the common key of a request's answer and the name of its lock. They differ, because a Locker without a prefix
 // may share its Redis with the store.
 func keysOf(namespace, user, given string) (key, lock string) {
 	const prefix = "idempotency:"

@@ -131,7 +131,7 @@ func TestAnUploadKeepsItsLockAndItsDigests(t *testing.T) {
 		require.NoError(t, err)
 		text, err := json.Marshal(stored)
 		require.NoError(t, err)
-		require.JSONEq(t, `{"request": "`+raw+`", "status": 200, "header": {}, "body": null,
+		require.JSONEq(t, `{"request": "`+raw+`", "status": 200, "header": {"Idempotent-Scope": ["f31f5b6b0435d86a"]}, "body": null,
 			"multipart": "738fb0a85b30cfc00b4785c8f24d4347cc5022b4b76e519527a3987f28e0f098"}`, string(text))
 
 		require.NoError(t, answers.Put(t.Context(), key, &httplock.Answer{Request: raw, Status: http.StatusAccepted}))

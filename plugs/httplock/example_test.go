@@ -67,11 +67,10 @@ func ExampleIdempotent() {
 		fmt.Fprintln(w, "order", orders)
 	}
 
-	answers := httplock.NewMemoryWithLimits(24*time.Hour, httplock.Limits{}) // for several servers: redisanswers.NewWithLimits
+	answers := httplock.NewMemory(24 * time.Hour) // for a single process; several need redisanswers.New
 	// authenticate verifies the request's credentials, and puts the user's id into its context.
 	user := func(r *http.Request) string { id, _ := r.Context().Value(userKey{}).(string); return id }
-	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{Namespace: "shop:production"})
-	mux.Handle("POST /orders", authenticate(idempotent(create)))
+	mux.Handle("POST /orders", authenticate(httplock.Idempotent(locker, answers, user)(create)))
 
 	for range 2 { // the client did not get the first answer
 		r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader("a book"))
@@ -93,7 +92,7 @@ func ExampleIdempotentWithOptions() {
 
 	answers := httplock.NewMemoryWithLimits(24*time.Hour, httplock.Limits{Bytes: 1 << 30}) // or redisanswers.NewWithLimits
 	idempotent := httplock.IdempotentWithOptions(locker, answers, user, httplock.Options{
-		Namespace: "billing:production", AllowEmptyUser: true, RequireKey: true, MaxAnswerBytes: 8 << 20,
+		AllowEmptyUser: true, RequireKey: true, MaxAnswerBytes: 8 << 20,
 	})
 
 	w := httptest.NewRecorder()

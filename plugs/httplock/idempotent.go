@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -44,11 +45,9 @@ type Options struct {
 	// MaxAnswerBytes limits the headers and body of one stored response. A larger response is sent in full, but only its
 	// receipt is stored ([Answer.Receipt]). Zero or less means 1 MiB. [Limits] bounds all responses together.
 	MaxAnswerBytes int
-	// Namespace separates the responses of services or environments that share a store, such as "shop:production".
-	// Without it they replay each other's responses: [redlock.WithKeyPrefix] separates only their locks.
-	//
+	// Namespace separates the responses of services that share a store although their Lockers have the same key prefix.
 	// Responses are not found under another namespace, so a request that is retried across a change of it is executed
-	// again. The empty namespace is separate from all others: leave it to a service that is already in production.
+	// again. The empty namespace is separate from all others.
 	Namespace string
 	// AllowEmptyUser serves requests whose user is "", which otherwise get 403. They all count as one user, so set it
 	// only if their senders may see each other's responses, as in a service with one trusted client.
@@ -60,8 +59,10 @@ type Options struct {
 // lock. Requests without a key are passed through, as are GET, HEAD, OPTIONS and TRACE.
 //
 // user returns the sender of the request. Authenticate before this middleware, because a stored response goes to that
-// user without a call of the handler. A service with one trusted client can set [Options.AllowEmptyUser]. Services or
-// environments that share a store need an [Options.Namespace].
+// user without a call of the handler. A service with one trusted client can set [Options.AllowEmptyUser].
+//
+// Responses belong to the Locker's key prefix, as its locks do. So services and environments with different prefixes
+// may share a store, and a request that is retried across a change of the prefix is executed again.
 //
 // A retry must have the same method, path, query and body. Only the boundaries of a multipart body may differ.
 //
@@ -72,6 +73,7 @@ type Options struct {
 //   - 413 Content Too Large: the body exceeds 1 MiB
 //   - 403 Forbidden: user returned "", or the user's Basic password differs from that of the first request
 //   - 400 Bad Request: the key exceeds 255 bytes, or the body is truncated
+//   - 500 Internal Server Error: the store keeps responses for less than a second
 //   - 503 Service Unavailable: the store fails or is full, or the handler's context was cancelled and it wrote nothing
 //
 // The handler's context is cancelled when the lock is lost, when that of an enclosing [OneAtATime] is, and at the
@@ -102,17 +104,14 @@ func IdempotentWithOptions(
 ) func(http.Handler) http.Handler {
 	options.MaxRequestBytes = cmp.Or(max(options.MaxRequestBytes, 0), defaultMaxBody)
 	options.MaxAnswerBytes = cmp.Or(max(options.MaxAnswerBytes, 0), defaultMaxBody)
-	m := &idempotent{
-		locker: l, opts: withoutWait(opts), user: user, options: options,
-		store: store{answers: answers, locker: l, unsaved: make(map[string]*Answer)},
-	}
+	m := &idempotent{locker: l, opts: withoutWait(opts), user: user, options: options, store: newStore(l, answers)}
 
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			optedOut := r.Header.Get(KeyHeader) == "" && !options.RequireKey
 			if isSafe(r.Method) || optedOut {
 				next.ServeHTTP(w, r)
-			} else if c := m.admit(w, r); c != nil && !m.answerFromStore(r.Context(), w, c) {
+			} else if c := m.admit(w, r); c != nil && !m.answerFromStore(r.Context(), w, c, stores.BeforeLock) {
 				m.carryOut(w, r, next, c)
 			}
 		})
@@ -125,13 +124,13 @@ type idempotent struct {
 	opts     []redlock.LockOption
 	user     func(*http.Request) string
 	options  Options
-	store    store
+	store    *store
 	warnOnce sync.Once
 }
 
 // call is a request with a key.
 type call struct {
-	key   string // in the store
+	key   string // the common key of its answer
 	lock  string // the name of the key's lock
 	asked Answer // with Request, Multipart and Verifier alone
 	body  []byte
@@ -195,9 +194,11 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 }
 
 // answerFromStore answers the call and returns true, unless the call has yet to be carried out.
-func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter, c *call) bool {
-	stored, err := m.store.get(ctx, c.key)
+func (m *idempotent) answerFromStore(ctx context.Context, w http.ResponseWriter, c *call, lookup stores.Lookup) bool {
+	stored, err := m.store.get(stores.WithLookup(ctx, lookup), c.key)
 	switch {
+	case errors.Is(err, redlock.ErrConfig):
+		refuse(w, err)
 	case err != nil:
 		if ctx.Err() == nil {
 			slog.Error("redlock: a request with an Idempotency-Key is refused, because of the store of answers", "error", err)
@@ -235,7 +236,7 @@ func (m *idempotent) carryOut(w http.ResponseWriter, r *http.Request, next http.
 		}
 		defer m.store.running.Delete(c.key)
 
-		if m.answerFromStore(ctx, watched, c) { // stored since the first check
+		if m.answerFromStore(ctx, watched, c, stores.UnderLock) { // stored since the first check
 			return watched.result(ctx)
 		}
 

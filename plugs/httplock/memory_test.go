@@ -1,7 +1,9 @@
 package httplock_test
 
 import (
+	"bytes"
 	"net/http"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -70,28 +72,54 @@ func TestAFullMemoryRefusesNewKeysBeforeTheWork(t *testing.T) {
 	})
 }
 
-func TestOnlyMemoryWithLimitsHasTheDefaultLimitOfBytes(t *testing.T) {
-	half := &httplock.Answer{Status: http.StatusOK, Body: make([]byte, httplock.DefaultLimitBytes/2+1)}
-	for want, m := range map[int]*httplock.Memory{
-		http.StatusOK:   httplock.NewMemory(time.Hour),
-		http.StatusGone: httplock.NewMemoryWithLimits(time.Hour, httplock.Limits{}),
-	} {
-		require.NoError(t, m.Put(t.Context(), "a", half))
-		require.NoError(t, m.Put(t.Context(), "b", half))
-		a, err := m.Get(t.Context(), "a")
-		require.NoError(t, err)
-		require.Equal(t, want, a.Status)
-	}
+func TestMemory_HasTheDefaultLimitOfBytes(t *testing.T) {
+	m, half := httplock.NewMemory(time.Hour), &httplock.Answer{Status: http.StatusOK, Body: make([]byte, httplock.DefaultLimitBytes/2+1)}
+	require.NoError(t, m.Put(t.Context(), "a", half))
+	require.NoError(t, m.Put(t.Context(), "b", half))
+
+	a, err := m.Get(t.Context(), "a")
+	require.NoError(t, err)
+	require.Equal(t, http.StatusGone, a.Status)
 }
 
-func TestNewMemoryHasNoLimitOfKeys(t *testing.T) {
+func liveHeap() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// The figure is that of docs/limits.md.
+func TestMemory_FullTakesWhatTheManualSays(t *testing.T) {
 	testmain.Long(t)
-	m, answer := httplock.NewMemory(time.Hour), new(httplock.Answer)
+	const most = 265e6
+	before, m := liveHeap(), httplock.NewMemory(time.Hour)
+	header := http.Header{"Location": {"/orders/1234567"}, "Content-Type": {"application/json"}, "Idempotent-Scope": {"0123456789abcdef"}}
+	answer := &httplock.Answer{Request: strings.Repeat("1f", 32), Status: http.StatusCreated, Header: header, Body: bytes.Repeat([]byte("x"), 1000)}
+
 	for key := range httplock.DefaultLimitKeys {
 		_ = m.Put(t.Context(), strconv.Itoa(key), answer)
 	}
+
+	require.Less(t, liveHeap()-before, int(most))
 	_, err := m.Get(t.Context(), "new")
-	require.NoError(t, err)
+	require.ErrorIs(t, err, httplock.ErrFull)
+}
+
+func TestMemory_ReturnsAnswersAsTheyWere(t *testing.T) {
+	m := httplock.NewMemory(time.Hour)
+	for _, given := range []*httplock.Answer{
+		{},
+		{Request: "00ff", Multipart: "00FF", Verifier: "0ff", Status: -1, Body: []byte("cafe")},
+		{Status: 201, Header: http.Header{"Deleted": nil, "Location": {"", "Location", "é"}, "": {"x"}}, Body: bytes.Repeat([]byte{0, 0xff}, 1000)},
+		(&httplock.Answer{Request: "r", Status: 201}).Receipt(),
+	} {
+		require.NoError(t, m.Put(t.Context(), "k", given))
+
+		got, err := m.Get(t.Context(), "k")
+		require.NoError(t, err)
+		require.Equal(t, given, got)
+	}
 }
 
 func TestMemoryWithoutADurationKeepsAnswersForEver(t *testing.T) {
@@ -106,11 +134,15 @@ func TestMemoryWithoutADurationKeepsAnswersForEver(t *testing.T) {
 	})
 }
 
-func TestMemoryWarnsOfADurationBelowASecond(t *testing.T) {
+func TestMemory_BelowASecondRefusesTheWork(t *testing.T) {
 	log := outcometest.CaptureLog(t)
-	httplock.NewMemory(0)
-	httplock.NewMemory(time.Second)
-	require.Empty(t, log.String())
-	httplock.NewMemory(86400)
+	l, _ := redlocktest.NewLocker(t, 1)
+	work := counting(http.StatusCreated)
+
+	refused := post(httplock.Idempotent(l, httplock.NewMemory(time.Second-1), alice)(work), "/", "", httplock.KeyHeader, "k")
+	served := post(httplock.Idempotent(l, httplock.NewMemory(time.Second), alice)(work), "/", "", httplock.KeyHeader, "k")
+
+	require.Equal(t, http.StatusInternalServerError, refused.Code)
 	require.Contains(t, log.String(), "less than a second")
+	require.Equal(t, " 1", served.Body.String())
 }

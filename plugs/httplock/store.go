@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/events"
+	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
 )
 
 const (
@@ -26,19 +27,27 @@ var errUnsaved = errors.New("redlock: too many answers wait for their store, whi
 type store struct {
 	answers Answers
 	locker  *redlock.Locker
+	scope   string   // of the Locker's key prefix
 	running sync.Map // of keys
 	mu      sync.Mutex
 	unsaved map[string]*Answer
 }
 
-// get returns the answer for a key, or nil if the request may be carried out.
+func newStore(l *redlock.Locker, answers Answers) *store {
+	if !stores.IsBuiltin(answers) {
+		answers = withCommonKey{answers}
+	}
+	return &store{answers: answers, locker: l, scope: stores.ScopeOf(l.KeyPrefix()), unsaved: make(map[string]*Answer)}
+}
+
+// get returns the answer for a common key in the store's scope, or nil if the request may be carried out.
 func (s *store) get(ctx context.Context, key string) (*Answer, error) {
 	answer, waiting := s.lookUpUnsaved(key)
 	if answer != nil {
 		return answer, nil
 	}
 
-	answer, err := s.answers.Get(ctx, key)
+	answer, err := s.answers.Get(ctx, stores.Key(key, s.scope))
 	switch {
 	case err != nil:
 		return nil, err
@@ -100,7 +109,7 @@ func (s *store) keepTrying(ctx context.Context, key string, answer *Answer) erro
 func (s *store) putOnce(ctx context.Context, key string, answer *Answer) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTime)
 	defer cancel()
-	return s.answers.Put(ctx, key, answer)
+	return s.answers.Put(ctx, stores.Key(key, s.scope), answer.inScope(s.scope))
 }
 
 func (s *store) lookUpUnsaved(key string) (answer *Answer, waiting int) {

@@ -349,7 +349,13 @@ func skew(w world, d time.Duration) error {
 
 func memory(w world, d time.Duration) error {
 	m := httplock.NewMemory(d)
-	require.NoError(w, m.Put(w.Context(), "key", &httplock.Answer{Status: http.StatusOK}))
+	err := m.Put(w.Context(), "key", &httplock.Answer{Status: http.StatusOK})
+	if d > 0 && d < time.Second { // a gap, which the row's range cannot say
+		require.ErrorIs(w, err, redlock.ErrConfig)
+		return nil
+	}
+	require.NoError(w, err)
+
 	pass(2 * time.Second)
 	kept, err := m.Get(w.Context(), "key")
 	require.Equal(w, d <= 0 || d > time.Second, kept != nil) // 0 or less keeps responses for ever

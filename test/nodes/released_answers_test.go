@@ -100,6 +100,8 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 	for key, body := range map[string]string{"too large": large, "present": medium} {
 		receipt := placeOrder(t, released, key, body)
 		require.Equal(t, "410 /present 201", fmt.Sprint(receipt.status, " ", receipt.location, " ", receipt.firstStatus), key)
+
+		receipt.body = "the request was carried out, but its answer is not stored\n" // which is not stored either
 		require.Equal(t, receipt, placeOrder(t, present, key, body), key)
 	}
 	require.Equal(t, medium, placeOrder(t, present, "released", medium).body, "answers of a store without limits are not counted")
@@ -115,4 +117,44 @@ func TestTheReleasedStoreOfAnswers(t *testing.T) {
 
 	require.Equal(t, "/present", placeOrder(t, start(answers, "staging"), "staged", "").location)
 	require.Equal(t, "/released", placeOrder(t, released, "staged", "").location)
+}
+
+// The same program, built from both releases, runs a request once with each of its settings.
+func TestTheReleasedStoreOfAnswers_WithEachSetting(t *testing.T) {
+	testmain.Long(t)
+	programs := []string{releases.Program(t, "testdata/client/shop"), buildPresent(t, "testdata/client/shop")}
+	client := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
+	l, err := redlock.New([]redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+	defer l.Close()
+	require.NoError(t, l.InitForce(t.Context()))
+	medium := strings.Repeat("x", 1000)
+
+	for name, flags := range map[string][]string{
+		"plain":              nil,
+		"a namespace":        {"-namespace", "shop:production"},
+		"limits":             {"-bytes", "2000"},
+		"both":               {"-namespace", "eu/staging", "-bytes", "2000"},
+		"a user's own store": {"-row", ".row"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var urls []string
+			for _, program := range programs {
+				urls = append(urls, "http://"+startClientOf(t, program, "", "", []*redis.Client{client}, flags...).answer())
+			}
+
+			// A replica that ran the handler again would accept another body.
+			for first, url := range urls {
+				key, other := fmt.Sprint(name, first), urls[1-first]
+				placed := placeOrder(t, url, key, medium)
+				require.Equal(t, http.StatusCreated, placed.status)
+				require.Equal(t, http.StatusUnprocessableEntity, placeOrder(t, other, key, "another").status)
+				require.Equal(t, placed, placeOrder(t, other, key, medium))
+
+				placeOrder(t, url, key+" displaces", medium)
+				require.Equal(t, http.StatusUnprocessableEntity, placeOrder(t, other, key, "another").status)
+				require.Equal(t, placeOrder(t, url, key, medium).status, placeOrder(t, other, key, medium).status)
+			}
+		})
+	}
 }

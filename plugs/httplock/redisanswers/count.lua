@@ -1,17 +1,23 @@
 -- Counts one stored answer, and returns the keys of the oldest answers that no longer fit.
 --
--- Both sets are scored by the ms at which an answer expires. The first has every key. The second has "SIZE KEY" for
+-- Both sets are scored by the ms at which an answer expires. The first has a member for every key. The second has "SIZE KEY" for
 -- each answer that is stored whole, and before them the member "total", whose score is minus the sum of the sizes.
 -- An answer of size 0 is too small to be replaced, and is in the first set alone.
 -- The sum lives in the set, so that an eviction cannot take one without the other.
 local keys, bytes = KEYS[1], KEYS[2]
 local key, size, limit, now, lasting = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5])
+local member = ARGV[6]
 local expiry = lasting > 0 and string.format('%d', now + lasting) or '+inf'
 
 redis.call('ZREMRANGEBYSCORE', keys, '-inf', ARGV[4])
-redis.call('ZADD', keys, expiry, key)
+redis.call('ZADD', keys, expiry, member)
 local added = size == '0' and 0 or redis.call('ZADD', bytes, expiry, size .. ' ' .. key)
 local total = -redis.call('ZINCRBY', bytes, -added * size, 'total')
+
+-- A full store makes some more room than it needs, so that few answers pay the round trips for the receipts.
+if total > limit then
+  limit = limit - math.floor(limit / 1024)
+end
 
 local displaced = {}
 while total > limit do

@@ -13,10 +13,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file reads answers from the master, whatever the client does with reads. A replica or a client-side cache may lack
-// the latest answer, whose request would then be executed again.
+// This file reads answers. One that is found is right, whoever had it. But a miss counts only from the master: a replica
+// or a client-side cache may lack the latest answer, whose request would then be executed again.
 //
-// The reads go in a pipeline, which go-redis never serves from its cache, together with a write that changes nothing.
+// All reads go in a pipeline, which go-redis never serves from its cache. To trust a miss, it has a write that changes nothing.
 // go-redis sends such a pipeline to the master, and a replica that gets it nevertheless refuses the write. So only GET
 // and SET are needed, and both pass the client's hooks. Some users may run no script or transaction, and the client of
 // a single member would bypass those hooks.
@@ -45,6 +45,27 @@ func newEmptyWrite(ctx context.Context, key, sentKey string) *emptyWrite {
 func (w *emptyWrite) SetErr(err error) {
 	w.wasMoved = w.wasMoved || redis.HasErrorPrefix(err, "MOVED ")
 	w.BoolCmd.SetErr(err)
+}
+
+// glance returns the GET of each key, from any server that the client reads from. It sends no write.
+func (a *Answers) glance(ctx context.Context, keys []string) []*redis.StringCmd {
+	pipe := a.client.Pipeline()
+	gets := make([]*redis.StringCmd, len(keys))
+	for i, key := range keys {
+		gets[i] = pipe.Get(ctx, key)
+	}
+	execute(ctx, pipe, gets)
+	return gets
+}
+
+// execute sends a pipeline, and gives its error to each GET without a result: go-redis sets a failed login on none.
+func execute(ctx context.Context, pipe redis.Pipeliner, gets []*redis.StringCmd) {
+	_, err := pipe.Exec(ctx)
+	for _, get := range gets {
+		if get.Err() == nil && get.Val() == "" {
+			get.SetErr(err)
+		}
+	}
 }
 
 // read returns the GET of each key. A GET has the error redis.Nil only if the master lacks the key. more adds further
@@ -89,16 +110,13 @@ func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string, more fu
 		gets[i] = pipe.Get(ctx, key)
 	}
 	more(pipe)
-	_, err := pipe.Exec(ctx)
+	execute(ctx, pipe, gets)
 
-	// An answer that was found is right, whoever had it. Other refusals of the write, as with a full memory, say nothing
-	// against the read.
+	// Other refusals of the write, as with a full memory, say nothing against the read.
 	for i, get := range gets {
 		isMissing := errors.Is(get.Err(), redis.Nil)
 		wroteElsewhere := writes[i].wasMoved || keyOf(get) != sentKeys[i]
 		switch {
-		case get.Err() == nil && get.Val() == "": // go-redis sets a failed login on none of the commands
-			get.SetErr(err)
 		case isMissing && redis.HasErrorPrefix(writes[i].Err(), "READONLY "):
 			get.SetErr(fmt.Errorf("redisanswers: a replica may lack the answer; "+
 				"give the store a client of the master, without ReplicaOnly or ReadOnly: %w", writes[i].Err()))

@@ -25,6 +25,6 @@ func TestGet_BypassesAClientSideCache(t *testing.T) {
 	require.Regexp(t, "^calls=1,", statsOf(t, admin, "get"), "the client has cached the miss")
 
 	requireNew(t, answers, "k")
-	require.Regexp(t, "^calls=2,", statsOf(t, admin, "get"))
+	require.Regexp(t, "^calls=3,", statsOf(t, admin, "get"), "one read looks for an answer, and one confirms the miss")
 	require.Regexp(t, "^calls=1,", statsOf(t, admin, "set"), "the write has passed the cache too")
 }

@@ -99,6 +99,52 @@ func TestGet_GoesOnWhileTheMasterRefusesWrites(t *testing.T) {
 	}
 }
 
+// Redis pauses writes in FAILOVER, CLUSTER FAILOVER and SHUTDOWN.
+func TestReplay_SendsNoWrite(t *testing.T) {
+	for state, command := range map[string][]any{
+		"paused":           {"client", "pause", time.Hour.Milliseconds(), "write"},
+		"without replicas": {"config", "set", "min-replicas-to-write", 1},
+	} {
+		t.Run(state, func(t *testing.T) {
+			client := newClient(t)
+			answers := redisanswers.New(client, time.Hour)
+			require.NoError(t, answers.Put(t.Context(), "known", created))
+			shops := map[string]*shop{"production:": newShop(t, answers, "production:"), "staging:": newShop(t, wrapped{answers}, "staging:")}
+			for _, s := range shops {
+				s.order("k", 0)
+			}
+			sets := statsOf(t, client, "set")
+
+			require.NoError(t, client.Do(t.Context(), command...).Err())
+
+			requireCreated(t, answers, "known")
+			for prefix, s := range shops {
+				require.Equal(t, "200 [true] "+prefix, s.order("k", 0))
+			}
+			require.Equal(t, sets, statsOf(t, client, "set"))
+		})
+	}
+}
+
+func TestReplay_NeedsNoLockBesideALaggingReplica(t *testing.T) {
+	testmain.Long(t)
+	g := locktest.StartGroup(t)
+	require.NoError(t, g.Calm(t.Context()))
+	client := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), RouteRandomly: true})
+	defer client.Close()
+	s := newShop(t, redisanswers.New(client, time.Hour), "lock:")
+	for _, replica := range g.Replicas {
+		require.NoError(t, replica.Stall(t.Context()))
+	}
+	s.order("k", 0)
+
+	require.NoError(t, s.locker.Close())
+
+	for range 30 { // some of them read from a replica
+		require.Equal(t, "200 [true] lock:", s.order("k", 0))
+	}
+}
+
 func TestGet_SendsAWriteThatChangesNothing(t *testing.T) {
 	client := newClient(t)
 

@@ -1,157 +1,148 @@
 // Package redisanswers stores the responses of [httplock.Idempotent] in Redis, so that several servers can share them.
 //
-// Each response is a string key that begins with "idempotency:", followed by the [httplock.Options.Namespace] and a
-// colon if there is one. [NewWithLimits] counts the responses in two sorted sets with the same beginning, {limits}:keys
-// and {limits}:bytes. So the limits apply to each namespace of a database, and all its servers need the same ones.
+// All keys begin with "idempotency:", followed by the [httplock.Options.Namespace] and a colon if there is one. Each
+// response is a string, and two sorted sets count them. The limits apply to each key prefix and namespace of a database,
+// so all servers of a service need the same ones. The client's user needs these rights:
 //
-// Responses are read from the master, also if the client has read routing or a client-side cache. To that end each GET
-// goes with a SET that changes nothing. With a client that reaches only replicas, requests with a new key get 503.
+//	~idempotency:* +get +set +eval +evalsha +zadd +zcount +zincrby +zrange +zrem +zremrangebyscore +pttl +pexpire
+//
+// With only GET and SET the store works, but cannot apply its limits, and logs that.
+//
+// A response is replayed after a plain GET, so also while the server takes no writes. Only the master can say that there
+// is none, also if the client has read routing or a client-side cache. To that end the GET is repeated with a SET that
+// changes nothing. With a client that reaches only replicas, requests with a new key get 503.
 package redisanswers
 
 import (
 	"cmp"
 	"context"
-	_ "embed"
-	"encoding/json"
 	"errors"
-	"log/slog"
-	"strconv"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/plugs/httplock"
+	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
 	"github.com/redlock-go/redlock/plugs/internal/retention"
 )
 
-// smallAnswer is the size of the JSON up to which an answer takes about as much room as its receipt.
-const smallAnswer = 512
-
-//go:embed count.lua
-var countSource string
-
-var countScript = redis.NewScript(countSource)
+type builtin = stores.Builtin
 
 // Answers is an [httplock.Answers] in Redis. Create it with [New] or [NewWithLimits]. It is safe for concurrent use.
 type Answers struct {
+	builtin
 	client  redis.UniversalClient
-	lasting time.Duration    // 0 means for ever
-	limits  *httplock.Limits // nil means none
+	lasting time.Duration // 0 means for ever
+	err     error         // why lasting is refused
+	limits  httplock.Limits
+	warned  atomic.Int64 // the minute of the last warning about the limits
 }
 
-// New returns a store that keeps each response for the duration lasting; zero or less means for ever. Nothing limits
-// its size, so prefer [NewWithLimits]. The Redis need not be one of the lock's nodes. If it loses its data, by a
-// restart, a failover, a flush or an eviction, retried requests are executed again.
+// New returns a store with the default [httplock.Limits]. It keeps each response for the duration lasting; zero or less
+// means for ever. With less than a second, every call returns an error that matches redlock.ErrConfig.
+//
+// The Redis need not be one of the lock's nodes. If it loses its data, by a restart, a failover, a flush or an eviction,
+// retried requests are executed again.
 func New(client redis.UniversalClient, lasting time.Duration) *Answers {
-	return &Answers{client: client, lasting: retention.Resolve(lasting)}
+	return NewWithLimits(client, lasting, httplock.Limits{})
 }
 
 // NewWithLimits is like [New], with the given limits. Bytes counts a response as stored: JSON, with the body in base64.
 func NewWithLimits(client redis.UniversalClient, lasting time.Duration, limits httplock.Limits) *Answers {
 	limits.Bytes = cmp.Or(max(limits.Bytes, 0), httplock.DefaultLimitBytes)
 	limits.Keys = cmp.Or(max(limits.Keys, 0), httplock.DefaultLimitKeys)
-	a := New(client, lasting)
-	a.limits = &limits
+	a := &Answers{client: client, limits: limits}
+	a.builtin = stores.NewBuiltin(a)
+	a.lasting, a.err = retention.Resolve(lasting)
 	return a
 }
 
 // Get implements [httplock.Answers].
 func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error) {
-	var keys *redis.IntCmd
-	get := a.read(ctx, []string{key}, func(pipe redis.Pipeliner) {
-		if a.limits != nil {
-			keysSet, _ := setsOf(key)
-			keys = pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
-		}
-	})[0]
+	if a.err != nil {
+		return nil, a.err
+	}
+	at := placesOf(key)
 
-	switch {
-	case !errors.Is(get.Err(), redis.Nil):
-		return decode(get)
-	case a.limits != nil && keys.Val() >= int64(a.limits.Keys): // an error of the count alone is no reason to refuse a request
+	// A replay must not wait for the write of read, which a server holds back in a failover or a shutdown.
+	if lookup := stores.LookupOf(ctx); lookup != stores.UnderLock {
+		answer, _, err := at.choose(a.glance(ctx, at.keys()))
+		if answer != nil {
+			return answer, nil
+		}
+
+		// With read routing a replica may have answered. The master is asked now, since a replay needs no lock.
+		isEnough := err != nil || lookup == stores.BeforeLock
+		if isEnough && !mayReadClusterReplicas(a.client) {
+			return nil, err
+		}
+	}
+
+	var counts []*redis.IntCmd
+	answer, _, err := at.choose(a.read(ctx, at.keys(), func(pipe redis.Pipeliner) { counts = countKeys(ctx, pipe, at) }))
+	if answer == nil && err == nil && a.isFull(counts) {
 		return nil, httplock.ErrFull
 	}
-	return nil, nil //nolint:nilnil // as Answers wants it
+	return answer, err
 }
 
 // Put implements [httplock.Answers].
 func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) error {
-	text, err := json.Marshal(answer)
-	if err == nil && a.limits != nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself
-		text, err = json.Marshal(answer.Receipt())
+	if a.err != nil {
+		return a.err
+	}
+	text, err := encode(answer)
+	if err == nil && len(text) > max(a.limits.Bytes, smallAnswer) { // it would displace all others, and then itself
+		text, err = encode(answer.Receipt())
 	}
 	if err != nil {
 		return err
 	}
 
-	if err := a.client.Set(ctx, key, text, a.lasting).Err(); err != nil {
-		return err
+	// Requests of other prefixes hold other locks, so only NX keeps this answer from replacing one of theirs.
+	at := placesOf(key)
+	place, how := at.own, redis.SetArgs{TTL: a.lasting}
+	if stores.IsOwn(answer.Header, at.scope) {
+		place = at.common
+		how.Mode = "NX"
 	}
 
-	if a.limits == nil { // an answer that is counted could be displaced by a store with limits
-		return nil
+	pipe := a.client.Pipeline()
+	set := pipe.SetArgs(ctx, place, text, how)
+	counted := a.count(ctx, pipe.EvalSha, countScript.Hash(), at, len(text))
+	_, err = pipe.Exec(ctx)
+
+	switch {
+	case set.Val() == "OK":
+	case errors.Is(set.Err(), redis.Nil):
+		if err := a.putWhereTaken(ctx, at, text); err != nil {
+			return err
+		}
+	default:
+		return cmp.Or(set.Err(), err) // go-redis sets a failed login on none of the commands
 	}
 
 	// A failed count is no failed Put, or the middleware would keep the lock and write the stored answer again.
-	if err := a.count(ctx, key, len(text)); err != nil {
-		slog.Warn("redlock: an answer is stored, but the limits of the store could not be applied; "+
-			"they need scripts and sorted sets on the keys idempotency:*", "error", err)
+	if redis.HasErrorPrefix(counted.Err(), "NOSCRIPT") {
+		counted = a.count(ctx, a.client.Eval, countSource, at, len(text))
+	}
+	if err := a.displace(ctx, counted); err != nil {
+		a.warnOfLimits(err)
 	}
 	return nil
 }
 
-// count adds an answer to the sets, and replaces the answers that it displaces by their receipts.
-func (a *Answers) count(ctx context.Context, key string, size int) error {
-	if size <= smallAnswer {
-		size = 0
-	}
-	keysSet, bytesSet := setsOf(key)
-	displaced, err := countScript.Run(ctx, a.client, []string{keysSet, bytesSet},
-		key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds()).StringSlice()
+// putWhereTaken stores an answer whose common key is taken: in place of an earlier one of its scope, or else beside it.
+func (a *Answers) putWhereTaken(ctx context.Context, at places, text []byte) error {
+	taken, err := decode(a.glance(ctx, []string{at.common})[0])
 	if err != nil {
 		return err
 	}
 
-	gets := a.read(ctx, displaced, func(redis.Pipeliner) {})
-
-	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
-	writes := a.client.Pipeline()
-	var failed error
-	for i, key := range displaced {
-		if receipt, err := receiptOf(gets[i]); err == nil {
-			writes.SetXX(ctx, key, receipt, redis.KeepTTL)
-		} else if !errors.Is(err, redis.Nil) {
-			failed = err
-		}
+	place := at.own
+	if taken != nil && stores.IsOwn(taken.Header, at.scope) {
+		place = at.common
 	}
-	_, err = writes.Exec(ctx)
-	return errors.Join(failed, err)
-}
-
-// setsOf returns the sets that count the answers in the namespace of key. Their hash tag puts both on one server of a
-// Cluster or a Ring.
-func setsOf(key string) (keysSet, bytesSet string) {
-	prefix := "idempotency:"
-	if strings.HasPrefix(key, prefix) {
-		prefix = key[:strings.LastIndex(key, ":")+1]
-	}
-	return prefix + "{limits}:keys", prefix + "{limits}:bytes"
-}
-
-func decode(get *redis.StringCmd) (*httplock.Answer, error) {
-	text, err := get.Bytes()
-	if err != nil {
-		return nil, err
-	}
-	answer := new(httplock.Answer)
-	return answer, json.Unmarshal(text, answer)
-}
-
-func receiptOf(get *redis.StringCmd) ([]byte, error) {
-	answer, err := decode(get)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(answer.Receipt())
+	return a.client.Set(ctx, place, text, a.lasting).Err()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/plugs/httplock"
 	"github.com/redlock-go/redlock/plugs/httplock/redisanswers"
+	"github.com/redlock-go/redlock/plugs/internal/outcome/outcometest"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
@@ -115,7 +116,7 @@ func playLimits(t *testing.T, client redis.UniversalClient) {
 // Past the limit of bytes, answers shrink to receipts (410). At the limit of keys, a new key gets ErrFull.
 func TestLimits(t *testing.T) { playLimits(t, newClient(t)) }
 
-// On a Cluster the limits hold as in TestLimits, and each namespace has its own.
+// On a Cluster the limits hold as in TestLimits, and each namespace and prefix has its own.
 func TestLimitsOnACluster(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -127,11 +128,13 @@ func TestLimitsOnACluster(t *testing.T) {
 	playLimits(t, client)
 	require.NoError(t, client.Del(t.Context(), "idempotency:{limits}:keys", "idempotency:{limits}:bytes").Err())
 	playNamespaces(t, client)
+	playPrefixes(t, redisanswers.NewWithLimits(client, time.Hour, prefixLimits))
 }
 
 func TestAnswersThatExpiredMakeRoom(t *testing.T) {
+	testmain.Long(t)
 	client, limits := newClient(t), httplock.Limits{Bytes: 3000, Keys: 2}
-	lasting, brief := redisanswers.NewWithLimits(client, time.Hour, limits), redisanswers.NewWithLimits(client, time.Millisecond, limits)
+	lasting, brief := redisanswers.NewWithLimits(client, time.Hour, limits), redisanswers.NewWithLimits(client, time.Second, limits)
 	require.NoError(t, lasting.Put(t.Context(), "stays", new(httplock.Answer)))
 	require.NoError(t, brief.Put(t.Context(), "k", &httplock.Answer{Body: make([]byte, 1500)}))
 	require.Eventually(t, func() bool {
@@ -147,30 +150,34 @@ func TestAnswersThatExpiredMakeRoom(t *testing.T) {
 
 func TestAUserWithOnlyGetAndSet(t *testing.T) {
 	admin := newClient(t)
-	require.NoError(t, admin.Do(t.Context(), "ACL", "SETUSER", "shop", "on", ">secret", "~*", "+get", "+set").Err())
+	require.NoError(t, admin.Do(t.Context(), "ACL", "SETUSER", "shop", "on", ">secret", "~idempotency:*", "+get", "+set").Err())
 	client := redis.NewClient(&redis.Options{Addr: admin.Options().Addr, Username: "shop", Password: "secret"})
 	defer client.Close()
-	for key, answers := range map[string]httplock.Answers{
-		"unlimited": redisanswers.New(client, time.Hour), "limited": redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{}),
-	} {
-		a, err := answers.Get(t.Context(), key)
-		require.NoError(t, err)
-		require.Nil(t, a)
-		require.NoError(t, answers.Put(t.Context(), key, &httplock.Answer{Status: 201}))
-		a, err = answers.Get(t.Context(), key)
-		require.NoError(t, err)
-		require.Equal(t, 201, a.Status)
+	log := outcometest.CaptureLog(t)
+
+	for _, lasting := range []time.Duration{time.Hour, 0} {
+		for _, prefix := range []string{"production:", "staging:"} {
+			s := newShop(t, redisanswers.New(client, lasting), prefix)
+			require.Equal(t, "200 [] "+prefix, s.order(lasting.String(), 0))
+			require.Equal(t, "200 [true] "+prefix, s.order(lasting.String(), 0))
+		}
 	}
+
+	require.Contains(t, log.String(), "the limits of the store could not be applied")
 }
 
-func TestNewNeitherCountsNorLimitsAnswers(t *testing.T) {
-	client := newClient(t)
-	answers := redisanswers.New(client, time.Hour)
-	require.NoError(t, answers.Put(t.Context(), "k", &httplock.Answer{Status: 201, Body: make([]byte, 1000)}))
-	_, err := answers.Get(t.Context(), "new")
+func TestNew_HasTheDefaultLimitOfBytes(t *testing.T) {
+	answers := redisanswers.New(newClient(t), time.Hour)
+	const count = 16
+
+	for key := range count { // in base64 they are just beyond the limit
+		answer := &httplock.Answer{Status: 201, Body: make([]byte, httplock.DefaultLimitBytes/count*3/4)}
+		require.NoError(t, answers.Put(t.Context(), strconv.Itoa(key), answer))
+	}
+
+	oldest, err := answers.Get(t.Context(), "0")
 	require.NoError(t, err)
-	require.Equal(t, []string{"k"}, client.Keys(t.Context(), "*").Val())
-	require.NotContains(t, client.Info(t.Context(), "commandstats").Val(), "zcount")
+	require.Equal(t, http.StatusGone, oldest.Status)
 }
 
 func TestAStoreWithoutADurationKeepsAnswersForEver(t *testing.T) {
@@ -182,13 +189,12 @@ func TestAStoreWithoutADurationKeepsAnswersForEver(t *testing.T) {
 	}
 }
 
-func TestAnswersOfLessThanAMillisecondDoNotFillTheStore(t *testing.T) {
-	answers := redisanswers.NewWithLimits(newClient(t), 86400, httplock.Limits{Keys: 1})
-	require.NoError(t, answers.Put(t.Context(), "k", new(httplock.Answer)))
-	require.Eventually(t, func() bool {
-		_, err := answers.Get(t.Context(), "new")
-		return err == nil
-	}, 10*time.Second, time.Millisecond)
+func TestNew_RefusesLessThanASecond(t *testing.T) {
+	answers := redisanswers.New(newClient(t), 86400)
+
+	_, err := answers.Get(t.Context(), "k")
+	require.ErrorIs(t, err, redlock.ErrConfig)
+	require.ErrorIs(t, answers.Put(t.Context(), "k", new(httplock.Answer)), redlock.ErrConfig)
 }
 
 // playNamespaces fills one namespace after the other, with the same requests.
@@ -211,8 +217,7 @@ func playNamespaces(t *testing.T, client redis.UniversalClient) {
 		}
 	}
 
-	require.Equal(t, []string{fmt.Sprintf("idempotency:%%7B%%7D:%x", sha256.Sum256([]byte("3:ann1:k")))},
-		client.ZRange(t.Context(), "idempotency:%7B%7D:{limits}:keys", 0, -1).Val())
+	require.EqualValues(t, 1, client.Exists(t.Context(), fmt.Sprintf("idempotency:%%7B%%7D:%x", sha256.Sum256([]byte("3:ann1:k")))).Val())
 }
 
 func TestNamespacesHaveTheirOwnAnswersAndLimits(t *testing.T) { playNamespaces(t, newClient(t)) }
@@ -222,6 +227,7 @@ func TestAWrongPasswordIsNamed(t *testing.T) {
 	defer client.Close()
 	_, err := redisanswers.New(client, time.Hour).Get(t.Context(), "k")
 	require.ErrorContains(t, err, "WRONGPASS")
+	require.ErrorContains(t, redisanswers.New(client, time.Hour).Put(t.Context(), "k", new(httplock.Answer)), "WRONGPASS")
 }
 
 // Data of 0.x has cookies and a 401, too.

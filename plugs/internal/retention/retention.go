@@ -2,20 +2,19 @@
 package retention
 
 import (
-	"log/slog"
 	"time"
+
+	"github.com/redlock-go/redlock"
 )
 
-// Resolve returns how long a store keeps a response: 0 for ever, or else at least a millisecond, the unit of Redis.
-// It warns of a time below a second, since that is usually a number without a unit, and no retry comes so soon.
-func Resolve(lasting time.Duration) time.Duration {
-	if lasting <= 0 {
-		return 0
+// Resolve returns how long a store keeps a response, or 0 for ever. It refuses a time below a second: that is usually a
+// number without a unit, and every retry would come too late and repeat the work.
+func Resolve(lasting time.Duration) (time.Duration, error) {
+	if lasting > 0 && lasting < time.Second {
+		return 0, &redlock.ConfigError{
+			What: "duration of a store of responses", Value: lasting.String(),
+			Rule: "retries would repeat the work if it keeps them for less than a second; pass a duration such as 24*time.Hour",
+		}
 	}
-
-	if lasting < time.Second {
-		slog.Warn("redlock: a store of answers keeps them for less than a second, so retries will repeat the work: "+
-			"pass a duration such as 24*time.Hour", "lasting", lasting)
-	}
-	return max(lasting, time.Millisecond)
+	return max(lasting, 0), nil
 }

@@ -1,0 +1,4 @@
+package redlock
+
+// KeyPrefix returns the text that precedes the name in the keys of this Locker's locks ([WithKeyPrefix]).
+func (l *Locker) KeyPrefix() string { return l.settings.prefix }

@@ -1,0 +1,130 @@
+package redisanswers
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
+)
+
+// This file counts the answers, and keeps them within the limits.
+
+const (
+	// smallAnswer is the size of the JSON up to which an answer is never replaced, since its receipt would save little.
+	smallAnswer = 560
+	// memberLength is how much of its digest stands for a key in the set of all keys. Two that are equal count as one.
+	memberLength = 14
+)
+
+//go:embed count.lua
+var countSource string
+
+var countScript = redis.NewScript(countSource)
+
+// setsOf returns the sets that count the answers of a scope in the namespace of a common key. Each scope has its own, so
+// that staging cannot fill the store of production. Their hash tag puts all on one server of a Cluster or a Ring.
+func setsOf(common, scope string) (keysSet, bytesSet string) {
+	prefix := "idempotency:"
+	if strings.HasPrefix(common, prefix) {
+		prefix = common[:strings.LastIndex(common, ":")+1]
+	}
+
+	keysSet, bytesSet = prefix+"{limits}:keys", prefix+"{limits}:bytes"
+	if scope == "" {
+		return keysSet, bytesSet
+	}
+	return stores.Key(keysSet, scope), stores.Key(bytesSet, scope)
+}
+
+// countKeys queues the counts of the keys that have not expired: those of the scope, and those without one.
+func countKeys(ctx context.Context, pipe redis.Pipeliner, at places) []*redis.IntCmd {
+	count := func(scope string) *redis.IntCmd {
+		keysSet, _ := setsOf(at.common, scope)
+		return pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
+	}
+
+	if at.scope == "" {
+		return []*redis.IntCmd{count("")}
+	}
+	return []*redis.IntCmd{count(""), count(at.scope)}
+}
+
+// isFull reports whether the counts reach the limit of keys. An error of a count alone is no reason to refuse a request.
+func (a *Answers) isFull(counts []*redis.IntCmd) bool {
+	var keys int64
+	for _, count := range counts {
+		keys += count.Val()
+	}
+	return keys >= int64(a.limits.Keys)
+}
+
+// evaluate is EVAL or EVALSHA.
+type evaluate func(ctx context.Context, script string, keys []string, args ...any) *redis.Cmd
+
+// count adds an answer of the given size to the sets. The result has the keys of the answers that it displaces.
+func (a *Answers) count(ctx context.Context, eval evaluate, script string, at places, size int) *redis.Cmd {
+	if size <= smallAnswer {
+		size = 0
+	}
+	member := at.key
+	if at.scope != "" {
+		member = at.common[len(at.common)-memberLength:]
+	}
+
+	keysSet, bytesSet := setsOf(at.common, at.scope)
+	return eval(ctx, script, []string{keysSet, bytesSet}, at.key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds(), member)
+}
+
+// displace replaces the answers that a count has displaced by their receipts.
+func (a *Answers) displace(ctx context.Context, counted *redis.Cmd) error {
+	displaced, err := counted.StringSlice()
+	if err != nil {
+		return err
+	}
+
+	var all []places
+	var keys []string
+	for _, key := range displaced {
+		at := placesOf(key)
+		all = append(all, at)
+		keys = append(keys, at.keys()...)
+	}
+	gets := a.read(ctx, keys, func(redis.Pipeliner) {})
+
+	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
+	writes := a.client.Pipeline()
+	var failed error
+	for _, at := range all {
+		answer, place, err := at.choose(gets)
+		gets = gets[len(at.keys()):]
+		if answer == nil {
+			failed = cmp.Or(err, failed)
+			continue
+		}
+
+		receipt, err := encode(answer.Receipt())
+		if err != nil {
+			return err
+		}
+		writes.SetXX(ctx, place, receipt, redis.KeepTTL)
+	}
+	_, err = writes.Exec(ctx)
+	return errors.Join(failed, err)
+}
+
+// warnOfLimits logs once a minute, since a user without the rights fails with each answer.
+func (a *Answers) warnOfLimits(err error) {
+	minute := time.Now().Unix() / 60
+	if a.warned.Swap(minute) != minute {
+		slog.Warn("redlock: an answer is stored, but the limits of the store could not be applied; "+
+			"they need scripts and sorted sets on the keys idempotency:*", "error", err)
+	}
+}
