@@ -177,8 +177,8 @@ func TestLimitsAreTheConstantsOfTheCode(t *testing.T) {
 		"events that wait for a slow hook":                 {"internal/core/events", "maxEvents"},
 		"classes of lock names in `promredlock`":           {"promredlock", "maxClasses"},
 		"length of an `Idempotency-Key`":                   {"plugs/httplock", "longestKey"},
-		"all responses in a store with `Limits{}`":         {"plugs/httplock", "DefaultLimitBytes"},
-		"keys in a store with `Limits{}`":                  {"plugs/httplock", "DefaultLimitKeys"},
+		"all responses in a store":                         {"plugs/httplock", "DefaultLimitBytes"},
+		"keys in a store":                                  {"plugs/httplock", "DefaultLimitKeys"},
 		"responses that a failing store has not saved yet": {"plugs/httplock", "mostUnsaved"},
 	} {
 		m := regexp.MustCompile(`(?m)^(?:const |\t)` + at.name + ` += ([\d_ <]+)`).FindStringSubmatch(sources(t, at.folder))
