@@ -14,10 +14,11 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 		return lease, failure{}
 	}
 
-	// A job's period may have ended during an outage that the call has spent in its line. That period must still
-	// refuse the call, or the job would run twice.
-	if r.opts.holderWait.isSet && r.limits.holder.metOutage { //mutant:OutwaitedInLine false
-		r.noteOutage() // not earlier, since the job's watcher uses r.job until the wait ends
+	// A job's period may have ended during an outage. Unless the call is within its WithWait, that period must still
+	// refuse it, or the job would run twice.
+	outwaited := r.opts.holderWait.isSet || !r.limits.queues //mutant:OutwaitedInLine !r.limits.queues
+	if outwaited && r.limits.holder.metOutage && r.job != nil {
+		r.job.NoteOutage() // not earlier, since the job's watcher uses r.job until the wait ends
 	}
 
 	// The release is deferred, since the caller's Schedule may panic, and a lease that nobody has is still renewed.

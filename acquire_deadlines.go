@@ -62,14 +62,14 @@ func (r *request) outageBudget() time.Duration {
 	opts := &r.opts
 	isOwn := opts.given&optQuorumWait != 0
 	switch {
-	case opts.holderWait.isSet && !opts.hasQuorumWait:
-		return Forever
 	case opts.scheduled != nil && !opts.isJob():
 		return 0 //mutant:SpreadWaits opts.scheduled.QuorumWait // only a run record keeps a late host from repeating the run
 	case opts.scheduled != nil && !isOwn:
 		return opts.scheduled.QuorumWait
-	case opts.wait == 0 && r.reliesOnMinHold() && !isOwn:
-		return 0 // the Locker's wait could outlast the min hold that was to refuse the try
+	case r.reliesOnMinHold() && !isOwn:
+		return 0 // a wait could outlast the min hold that was to refuse the try
+	case opts.holderWait.isSet && !opts.hasQuorumWait:
+		return Forever
 	}
 	return opts.quorumWait
 }
@@ -217,14 +217,6 @@ func (lim *limits) untilWaitEnd(now time.Time) time.Duration {
 		return Forever
 	}
 	return lim.waitEnd.Sub(now)
-}
-
-// lineEnd returns when the current try leaves its line at the latest, or the zero time if no such time is known.
-func (lim *limits) lineEnd() time.Time {
-	if !lim.queues {
-		return time.Time{}
-	}
-	return lim.waitEnd
 }
 
 // quorumEnd returns when the wait for a quorum is over, or the zero time if the call has no such wait. It counts from

@@ -55,7 +55,6 @@ func TestLimits_FirstTry(t *testing.T) {
 			lim := limitsOf(tickLimits{wait: c.nextTick}, WithWait(c.wait))
 			require.Equal(t, c.queues, lim.queues)
 			require.Equal(t, c.end, lim.checkAt)
-			require.Equal(t, c.end, lim.lineEnd())
 			require.Equal(t, limits{settleBy: c.end}, lim.forPermit())
 		})
 	}

@@ -81,8 +81,7 @@ type waitState struct {
 	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
 	pauses int           // the number of calls to Backoff
 
-	turns           quorumWait // its turn among the calls that wait out an outage (wait_quorum.go)
-	waitedForQuorum bool       // see noteOutage
+	turns quorumWait // its turn among the calls that wait out an outage (wait_quorum.go)
 
 	sampler clock.Alarm // see armSampler; stopped until the call has to wait
 }

@@ -23,26 +23,25 @@ import (
 // Close. Waiting for a lock takes a second connection, for Pub/Sub.
 type Locker struct {
 	carrier
-	settings       settings
-	rules          protocol.Rules
-	waiting        activity     // acquire calls in progress
-	nodeBackAt     atomic.Int64 // when a node last came back up, on the monotonic clock
-	renewalFailed  atomic.Bool  // a renewal has failed since nodeBackAt
-	warnedOfRepeat atomic.Bool  // see warnOfRepeat
-	outage         *outage
-	nodes          *nodeset.Set
-	sched          *schedule.Scheduler[*leaseDriver]
-	lines          *waiters.Lines[*leaseDriver, *lockSettings]
-	blockages      waiters.Blockages
-	subscriptions  *waiters.Subscriptions
-	lists          nodeset.Lists
-	sweeper        marker.Sweeper
-	log            *events.Log
-	nodeLogs       []*events.NodeLog // by node
-	events         *events.Dispatcher
-	token          func() string // returns a new token; with a reused one, a late delete could free a later lease
-	timers         sync.Pool     // of *time.Timer
-	signals        sync.Pool     // of chan struct{}
+	settings      settings
+	rules         protocol.Rules
+	waiting       activity     // acquire calls in progress
+	nodeBackAt    atomic.Int64 // when a node last came back up, on the monotonic clock
+	renewalFailed atomic.Bool  // a renewal has failed since nodeBackAt
+	outage        *outage
+	nodes         *nodeset.Set
+	sched         *schedule.Scheduler[*leaseDriver]
+	lines         *waiters.Lines[*leaseDriver, *lockSettings]
+	blockages     waiters.Blockages
+	subscriptions *waiters.Subscriptions
+	lists         nodeset.Lists
+	sweeper       marker.Sweeper
+	log           *events.Log
+	nodeLogs      []*events.NodeLog // by node
+	events        *events.Dispatcher
+	token         func() string // returns a new token; with a reused one, a late delete could free a later lease
+	timers        sync.Pool     // of *time.Timer
+	signals       sync.Pool     // of chan struct{}
 
 	admissions activity      // calls that may have to undo their writes; Close waits for them, so that the undo is sent
 	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished

@@ -334,8 +334,8 @@ func WithMaxHold(d time.Duration) LockOption {
 // With a TTL of d it is also the form of a lock that is left to expire, as the example shows: nothing stays on the
 // servers once d is over.
 //
-// A try that waits for the nodes can outlast the min hold, and repeat the work. So such a try does not inherit the Locker's
-// [WithQuorumWait]. If it is passed one, or has [WithHolderWait], a Locker warns the first time that it wins after a wait.
+// A try that waits for the nodes can outlast the min hold, and repeat the work. So such a try, also one with a
+// [WithHolderWait] of 0, fails at once in an outage, unless [WithQuorumWait] is passed to that call.
 //
 // Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
 // made for long periods of a few named jobs.

@@ -79,7 +79,6 @@ func (r *request) acquire(ctx context.Context) (*Lease, error) {
 			// The lease gets its quorum wait only now, so that the release of a lease that was not admitted does not
 			// wait through an outage.
 			won.hold.quorumWait = r.opts.quorumWait
-			r.warnOfRepeat()
 			return won, nil
 		}
 

@@ -251,8 +251,8 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 
 // withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	end := r.limits.lineEnd()
-	if end.IsZero() || r.countsTries() { // a call that counts tries may wait beyond that deadline (redsync_tries.go)
+	end := r.limits.waitEnd
+	if !r.limits.queues || end.IsZero() || r.countsTries() { // a call that counts tries may wait beyond that deadline (redsync_tries.go)
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, end)

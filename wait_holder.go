@@ -12,7 +12,7 @@ import (
 
 // WithHolderWait limits how long Acquire waits for a holder. Unlike with [WithWait], an outage does not count, so callers
 // that have queued up in a quarantine still have time to wait for each other. The call returns [ErrHeld] once it has found
-// the lock held for d in all. With 0 it waits for the nodes, and for no holder.
+// the lock held for d in all. With 0 it waits for no holder, and for the nodes unless it has [WithMinHold].
 //
 // While no quorum votes, the call goes on until its context is done. [WithQuorumWait] ends it sooner, that long after the
 // last quorum. To limit the whole call, give the context a deadline. A job's next tick ends the wait as [WithSchedule] says.

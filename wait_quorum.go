@@ -37,8 +37,8 @@ import (
 // [Lease.Release] for at most d and the life of the lock's keys. [Locker.Do] waits for that release too, even after its
 // context is done. A lease that expires in the outage is lost all the same.
 //
-// A try with [WithMinHold] does not inherit the Locker's quorum wait, since it could outlast the min hold that was to
-// refuse it. Its lease does.
+// A try with [WithMinHold] waits for the nodes only if the option is passed to that call, since it could outlast the min
+// hold that was to refuse it. Its lease still has the Locker's quorum wait.
 func WithQuorumWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.quorumWait = d
@@ -193,19 +193,18 @@ func quorumDeadline(since time.Time, wait time.Duration) time.Time {
 
 // withAdvice returns the error with which the call gives up, with any advice on its wait for a quorum.
 func (r *request) withAdvice(err error) error {
-	if r.mayWaitForQuorum() {
-		err = withQuorumAdvice(err, quorumDeadline(r.limits.holder.leftAt, r.limits.outage))
+	// Some programs cannot give the option, and others would repeat their work with it.
+	scheduled := r.opts.scheduled
+	lacksRecords := scheduled != nil && !r.opts.isJob()
+	if lacksRecords || r.reliesOnMinHold() || r.opts.byValue != nil {
+		return err
 	}
-	if r.opts.scheduled != nil && r.waitedForQuorum {
-		err = appendAdvice(err, r.opts.scheduled.Advice)
+
+	err = withQuorumAdvice(err, quorumDeadline(r.limits.holder.leftAt, r.limits.outage))
+	if scheduled != nil && r.limits.outage > 0 && lacksQuorum(err) {
+		err = appendAdvice(err, scheduled.Advice)
 	}
 	return err
-}
-
-// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait, and would not repeat its work then.
-func (r *request) mayWaitForQuorum() bool {
-	scheduledWithoutRecords := r.opts.scheduled != nil && !r.opts.isJob()
-	return !scheduledWithoutRecords && r.opts.byValue == nil && !r.reliesOnMinHold()
 }
 
 // isTry reports whether the call waits for no holder.
@@ -217,23 +216,6 @@ func (r *request) isTry() bool {
 func (r *request) reliesOnMinHold() bool {
 	hasOnlyMinHold := r.opts.minHold > 0 && !r.opts.isJob()
 	return r.isTry() && hasOnlyMinHold && !r.takesOverKeys()
-}
-
-// warnOfRepeat warns if another caller's min hold may have ended while the call that has just won waited for a quorum.
-// Nothing on the nodes can tell, since that key is gone. The remedy is a change of the program, so a Locker says it
-// once.
-func (r *request) warnOfRepeat() {
-	if !r.waitedForQuorum || !r.reliesOnMinHold() {
-		return
-	}
-	if hasWarned := r.l.warnedOfRepeat.Swap(true); hasWarned {
-		return
-	}
-
-	r.l.log.Warn("min hold", "redlock: a try with a min hold has waited for Redis, so it may repeat work whose min hold ended meanwhile", "name", r.name,
-		"do", diag.ForReader(
-			"for a job with one exclusive lock, use WithOncePer; otherwise do not wait: pass WithQuorumWait(0)",
-			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give --quorum-wait 0s"))
 }
 
 // awaitTurn waits until a call whose try has found no quorum is to try again, which is at retryAt at the latest. It
@@ -249,16 +231,7 @@ func (r *request) awaitTurn(ctx context.Context, verdict error, retryAt time.Tim
 	r.last = nil
 	r.permitsTried = 0
 	r.unadmitted = 0
-	r.noteOutage()
 	return nil
-}
-
-// noteOutage records that the call has waited for a quorum, so that its result is for a later time than it asked about.
-func (r *request) noteOutage() {
-	r.waitedForQuorum = true
-	if r.job != nil {
-		r.job.NoteOutage()
-	}
 }
 
 // earlier returns the earlier of two times.

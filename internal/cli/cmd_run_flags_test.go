@@ -4,10 +4,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -76,6 +78,36 @@ func TestHolderWait_TakesPrecedenceOnlyAsAFlag(t *testing.T) {
 	} {
 		r := run(t, append(f.env, strings.Fields(c.variables)...), strings.Fields("run "+c.flags+" job -- true")...)
 		require.Equal(t, c.want, r.code, "%v: %s", c, r.err)
+	}
+}
+
+func TestQuorumWait_AZeroThatIsGivenDoesNotWait(t *testing.T) {
+	t.Parallel()
+	nodes := "REDLOCK_NODES=127.0.0.1:" + redistest.ReservePort(t)
+
+	// A run that waited would outlast the test.
+	for _, c := range []struct{ variables, flags string }{
+		{"", "--quorum-wait=0s"},
+		{"", "--quorum-wait=0s --holder-wait=1h"},
+		{"", "--quorum-wait=0s --wait=1h"},
+		{"REDLOCK_QUORUM_WAIT=0s", "--holder-wait=1h"},
+		{"REDLOCK_QUORUM_WAIT=1h", "-n --hold-at-least=1s"},
+	} {
+		r := run(t, append(strings.Fields(c.variables), nodes), strings.Fields("run "+c.flags+" job -- true")...)
+		require.Equal(t, exitNoQuorum, r.code, "%v: %s", c, r.err)
+	}
+}
+
+func TestQuorumWait_IsPassedOnlyIfItIsGiven(t *testing.T) {
+	t.Parallel()
+	nodes := "REDLOCK_NODES=127.0.0.1:" + redistest.ReservePort(t)
+
+	// Each of these runs goes on until its limit, which a quorum wait of 0 would not reach.
+	for _, flags := range []string{"--wait=300ms", "-n --hold-at-least=1s --quorum-wait=300ms"} {
+		began := time.Now()
+		r := run(t, []string{nodes}, strings.Fields("run "+flags+" job -- true")...)
+		require.Equal(t, exitNoQuorum, r.code, r.err)
+		require.GreaterOrEqual(t, time.Since(began), 300*time.Millisecond, flags)
 	}
 }
 

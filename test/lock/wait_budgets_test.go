@@ -98,6 +98,7 @@ func TestWaits_ATryWithAMinHoldInheritsNoQuorumWait(t *testing.T) {
 
 		hanging.lasting(w, 3*time.Second)
 		require.ErrorIs(t, errOf(l.TryAcquire(w.ctx, "message", window)), redlock.ErrNoQuorum)
+		require.ErrorIs(t, l.Do(w.ctx, "message", nothing, window, redlock.WithHolderWait(0)), redlock.ErrNoQuorum)
 
 		// Its own quorum wait applies, and the Locker's does to the lease and to a Redeem, which repeats nothing.
 		lease := tryAcquire(t, l, "other", window, outlasts)
@@ -118,6 +119,21 @@ func TestWaits_ACandidateSitsOutAnOutageInItsLine(t *testing.T) {
 		stillLoading.lasting(w, 5*time.Second)
 		require.NoError(t, e.Run(w.ctx, func(context.Context, election.Term) error { return election.ErrDone }))
 	})
+}
+
+// The backoff paces only the callers that no release can wake.
+func TestWaits_ALongBackoffHidesNoOutage(t *testing.T) {
+	for _, k := range kinds {
+		inCase(t, k.name, oneNode, func(t *testing.T, w *world) {
+			l := w.process()
+			w.mems.Put("lock:"+hot, "other", time.Hour)
+			time.AfterFunc(time.Second, w.mems.Kill)
+
+			var err error
+			require.Less(t, took(func() { _, err = k.acquire(w.ctx, l, pauseOf(time.Minute), redlock.WithQuorumWait(0)) }), 2*time.Second)
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		})
+	}
 }
 
 var errNoReplicas = errors.New("NOREPLICAS Not enough good replicas to write")

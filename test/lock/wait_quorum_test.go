@@ -1,12 +1,10 @@
 package lock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -370,35 +368,6 @@ func TestWithQuorumWait_BelongsToTheHolder(t *testing.T) {
 		hanging.lasting(w, 3*time.Second)
 		require.NoError(t, inner.Release(w.ctx))
 	})
-}
-
-func TestWithQuorumWait_WarnsOnceOfATryThatMayHaveOutwaitedAMinHold(t *testing.T) {
-	type options = []redlock.LockOption
-	try, minHold := redlock.WithWait(0), redlock.WithMinHold(5*time.Second)
-	for name, c := range map[string]struct {
-		opts     options
-		warnings int
-	}{
-		"a quorum wait":       {options{try, minHold, outlasts}, 1},
-		"a holder wait of 0":  {options{redlock.WithHolderWait(0), minHold}, 1},
-		"a run record":        {options{try, minHold, outlasts, redlock.WithOncePer(time.Hour)}, 0},
-		"a wait for a holder": {options{redlock.WithWait(time.Second), minHold, outlasts}, 0},
-		"no min hold":         {options{try, outlasts}, 0},
-	} {
-		inCase(t, name, oneNode, func(t *testing.T, w *world) {
-			var log bytes.Buffer
-			l := w.connected(logTo(&log))
-			require.NoError(t, l.Do(w.ctx, "healthy", nothing, c.opts...))
-			require.Empty(t, log.String())
-
-			for _, name := range []string{"x", "y"} {
-				killed.lasting(w, time.Second)
-				require.NoError(t, l.Do(w.ctx, name, nothing, c.opts...), name)
-			}
-			require.NoError(t, l.Close())
-			require.Equal(t, c.warnings, strings.Count(log.String(), "WithOncePer"), log.String())
-		})
-	}
 }
 
 func TestWithQuorumWait_IsNotAdvisedForATryWithAMinHold(t *testing.T) {

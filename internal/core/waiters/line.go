@@ -74,8 +74,7 @@ type lineState[T any] struct {
 	servedAt time.Duration // when this process last had its turn (markServed); no plain caller's number is older
 
 	// The attempts. Only readers and the callers of a semaphore try side by side.
-	trying int  // the number of callers with Trying set
-	tried  bool // some caller has made an attempt; never cleared
+	trying int // the number of callers with Trying set
 
 	// tryAt is when the first caller tries even without the turn, or unscheduled if the line waits for its turn. It is
 	// set for a line without an entry whose lock may be free, after an attempt or a poll that got no quorum, after a
@@ -260,11 +259,8 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 
 	// The attempt got no quorum, or won too late. No release will announce a better moment, so the line sets a time.
 	pause := loss.Backoff
-	switch {
-	case loss.Outage:
-		pause = unscheduled
-	case loss.RetryAfter > 0:
-		pause = min(pause, loss.RetryAfter+time.Millisecond)
+	if loss.Outage {
+		pause = unscheduled // until Lines.EndPause
 	}
 	l.planTry(now, pause)
 	if l.hasEntry() {
@@ -405,7 +401,6 @@ func (l *lineState[T]) chooseByTurn(s *situation) (try []*Caller[T], notify int)
 func (l *lineState[T]) beginTry(c *Caller[T]) {
 	c.Trying = true
 	c.Turn = nil
-	l.tried = true
 	l.trying++
 
 	switch {

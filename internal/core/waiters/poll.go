@@ -301,11 +301,7 @@ func (l *lineState[T]) giveUpPoll(now time.Duration) {
 	l.failed = true
 	l.pollAt = now + PollEvery
 
-	switch {
-	case l.tryAt != unscheduled || l.trying > 0: // an attempt is planned or under way
-	case l.tried && !l.NoWait:
-		l.planTry(now, l.backoff)
-	default:
+	if l.tryAt == unscheduled && l.trying == 0 { // no attempt is planned or under way
 		l.tryAt = now
 	}
 }
