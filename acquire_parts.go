@@ -51,7 +51,7 @@ func (a *attempt) becomePart(p *part) {
 		s.Fence.Block = 1 // parts are never handed over
 	}
 	for _, i := range p.place.overlaps {
-		s.Nodes[i].SharesKey = true //mutant:OverlapIsLoss _ = i
+		s.Nodes[i].SharesKey = true //mutant:OverlapIsLoss false
 	}
 
 	// Only the ticket of the copy can be used up. One that a client of 0.8 has issued has no own key at all.
@@ -178,6 +178,6 @@ func (a *attempt) startParts(ctx context.Context, caller *waiter, lengthens bool
 // cancel undoes all parts. One that stayed would block its locks, and a caller that waited with it could deadlock.
 func (w *whole) cancel() {
 	for _, a := range w.parts {
-		a.cancelAttempt() //mutant:PartsKept _ = a
+		a.cancelAttempt() //mutant:PartsKept skip
 	}
 }

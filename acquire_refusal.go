@@ -141,7 +141,7 @@ func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *
 		r.describeHolder(s, q)
 	}
 
-	cleared = r.l.sweeper.Sweep(ctx, s, r.failedIn)
+	cleared = r.l.sweeper.Sweep(ctx, s, r.failedIn, r.opts.bucket)
 	if cleared {
 		q.RetryAfter = 0
 	}

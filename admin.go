@@ -307,9 +307,6 @@ func (l *Locker) Reseal(ctx context.Context) error {
 // listed. So clients of different lists never hold the same lock together. Existing leases end within the max TTL.
 // If an old server has an allkeys-* policy, stop its clients first: it may evict the seal that refuses them.
 //
-// In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
-// Locker has the same option.
-//
 // from is the complete old list. Every node of both lists must answer, except those in gone: nodes of the old
 // list that are shut down for good. They must be fewer than a quorum of the old list, and not in the new one. The
 // new list's version ([WithListVersion]) must be above the old one's; clients of the old list get [ErrConfig]

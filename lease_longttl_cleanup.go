@@ -31,7 +31,7 @@ func (ld *leaseDriver) sweepAt(i int) {
 	if seen == nil {
 		return
 	}
-	if swept := l.sweeper.Sweep(ctx, seen, ld.bucket()); swept {
+	if swept := l.sweeper.Sweep(ctx, seen, ld.bucket(), ld.opts.bucket); swept {
 		return
 	}
 

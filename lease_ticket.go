@@ -59,7 +59,7 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 		// Some nodes may have taken the offer. Their keys would block the lock for all of validFor if this process
 		// died.
 		for _, record := range records {
-			record.Revoke(offer) //mutant:LongTicket _ = record
+			record.Revoke(offer) //mutant:LongTicket skip
 		}
 		ld.cutToMaxTTL(began)
 		return t, event, cmp.Or(h.err(), err)

@@ -34,6 +34,7 @@ var gateChecks = []check{
 	{model: "refill", scope: "an unlock misses a node, and another forgets", defines: []string{"SCENES=FORGOTTEN"}, breaks: true},
 	{model: "skip", scope: "3 masters in a row"},
 	{model: "skip", scope: "two losses are as close as the clocks", defines: []string{"GAP=1"}, breaks: true},
+	{model: "parts", scope: "3 places, 3 callers"},
 	{model: "setback", scope: "1 node, 2 lengths"},
 	{model: "setback", scope: "reached: a quarantine is cut", defines: []string{"REACH=CUT"}, breaks: true},
 	{model: "setback", scope: "reached: a quarantine cannot be cut", defines: []string{"REACH=UNCUT"}, breaks: true},
@@ -59,7 +60,7 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "long", "refill", "alone", "fence", "skip", "record", "ticket", "queue", "change", "failover", "confirm", "shared", "slot", "ledger", "setback", "stranger"}
+var models = []string{"node", "lock", "long", "refill", "alone", "fence", "skip", "record", "ticket", "parts", "queue", "change", "failover", "confirm", "shared", "slot", "ledger", "setback", "stranger"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
 var guardScopes = map[string]map[string][]string{

@@ -30,15 +30,23 @@ type Sweeper struct {
 
 // Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It also cuts a
 // ticket that its giver has not confirmed to the max TTL. It is called when those holders have blocked an acquire, or a
-// renewal on one node. It reads all their records in one round trip. bucket is that of WithBucket, or "".
-func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket string) bool {
+// renewal on one node. It reads all their records in one round trip.
+//
+// seenIn is the place that seen shows, and bucket the caller's WithBucket (see nodeset.Set.Places).
+func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, seenIn, bucket string) bool {
 	var swept atomic.Bool
 	var reads sync.WaitGroup
 	for _, long := range s.possiblyDead(seen) {
 		reads.Go(func() {
-			ticket := NewTicket(s.Set, strings.TrimPrefix(long.Key, s.Set.Prefix), cmp.Or(bucket, long.Key), long.Token)
+			name := strings.TrimPrefix(long.Key, s.Set.Prefix)
+			ticket := NewTicket(s.Set, name, cmp.Or(seenIn, long.Key), long.Token)
 			// With false, a key needs no ticket record. So a long lease, whose key is on a quorum, is Redeemable too.
 			state := ticket.Read(ctx, false)
+
+			// A client of 0.8 redeems only the copy, and leaves the own key behind.
+			if state.given && seenIn != bucket && NewTicket(s.Set, name, bucket, long.Token).Read(ctx, false).spent {
+				state = TicketState{Dead: true, spent: true, recorded: true, remains: true}
+			}
 			if state.Redeemable {
 				s.rememberAlive(long)
 			}
