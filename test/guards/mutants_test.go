@@ -345,6 +345,8 @@ var mutantCases = []mutantCase{
 	{m: "EarlyProbe", hazard: "H12", name: "shared probes: a probe counts for a turn that was taken after it began", scenario: scenarioProbeBeforeTurn},
 	{m: "AheadOfRecord", hazard: "H12", name: "shared probes: an acquire that went ahead of the record counts under any confirmation", scenario: scenarioMoveFoundMeanwhile},
 	{m: "UnconfirmedTTL", name: "a lease without renewal does not wait for its long TTL", scenario: scenarioUnconfirmedTTL},
+	{m: "PlainKeyIgnored", name: "a mutex on a Cluster ignores the key of go-redsync", scenario: scenarioOldReplicaOnCluster},
+	{m: "PlainKeyStays", name: "a mutex takes its own plain key for another holder's", scenario: scenarioPlainKeyLeft},
 	{m: "UnlockAtQuorum", name: "the Unlock of a long mutex returns at its quorum", scenario: scenarioUnlockAndExit},
 	{m: "ExitOwing", name: "Shutdown does not wait for long deletes", scenario: scenarioExitInOutage},
 	{m: "ExitInFailover", name: "Shutdown does not ask the sentinels after a long release", scenario: scenarioExitInFailover},

@@ -39,7 +39,7 @@ func (s *Set) AskPlain(ctx context.Context, name string, c cluster.PlainCall) (f
 			defer mu.Unlock()
 
 			err = cmp.Or(err, failure)
-			found.IsTaken = found.IsTaken || state == cluster.PlainOther
+			found.IsTaken = found.IsTaken || state == cluster.PlainOther //mutant:PlainKeyIgnored false
 			found.HasValue = found.HasValue || state == cluster.PlainTheirs || state == cluster.PlainOurs
 			if state == cluster.PlainTheirs {
 				theirs += o.Cluster.Votes

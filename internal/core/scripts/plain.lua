@@ -24,7 +24,7 @@ local ours = noted >= 0 and left >= 0 and left <= noted + SLACK
 local found = {1, ''}
 if not holder then
   found = {0, ''}
-elseif ours then
+elseif ours then --mutant:PlainKeyStays false
   found = holder == value and {3, ''} or {4, holder}
 elseif holder == value and op ~= 'take' then
   found = {2, ''}

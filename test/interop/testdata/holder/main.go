@@ -16,7 +16,7 @@ import (
 )
 
 func main() {
-	rs := redsync.New(goredis.NewPool(goredislib.NewClient(&goredislib.Options{Addr: os.Args[1]})))
+	rs := redsync.New(goredis.NewPool(goredislib.NewUniversalClient(&goredislib.UniversalOptions{Addrs: os.Args[1:]})))
 	mutex := rs.NewMutex("job", redsync.WithExpiry(time.Hour), redsync.WithTries(5))
 	var taken *redsync.ErrTaken
 	switch err := mutex.Lock(); {

@@ -192,6 +192,19 @@ func TestOpenMutex(t *testing.T) {
 	require.NoError(t, locks.NewMutex("order").Lock())
 }
 
+func TestStorePlainKey(t *testing.T) {
+	mutex := redsync.Over(connect()).NewMutex("order", redsync.WithExpiry(time.Hour))
+	require.NoError(t, mutex.Lock())
+	save(t, "value", mutex.Value())
+}
+
+func TestOpenPlainKey(t *testing.T) {
+	locks := redsync.Over(connect())
+	require.Error(t, locks.NewMutex("order").TryLock())
+	require.True(t, must(locks.NewMutex("order", redsync.WithValue(saved("value"))).Unlock()))
+	require.NoError(t, locks.NewMutex("order").Lock())
+}
+
 func waiters(l *redlock.Locker, name string) int { return len(must(l.Inspect(ctx, name)).Waiting) }
 
 func TestStoreWaiters(t *testing.T) {
