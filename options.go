@@ -181,7 +181,7 @@ func WithClock(c Clock) Option {
 //
 // To share locks with redsync or redislock, pass the prefix that their keys already have: for "certs/locks/NAME", pass
 // "certs/locks/" and lock NAME. Keep "" for keys that have nothing in common, since package redsync uses that prefix too.
-// On a Cluster, no prefix gives the keys of those libraries. See docs/redsync.md#choose-the-prefix.
+// On a Cluster, only package redsync takes their keys. See docs/redsync.md#choose-the-prefix.
 func WithKeyPrefix(prefix string) Option {
 	return lockerOption(func(s *settings) { s.prefix = prefix })
 }
