@@ -143,7 +143,6 @@ var mutantCases = []mutantCase{
 	{m: "NoSkip", hazard: "H35", name: "with best effort, a new master draws the fences of the old one", scenario: scenarioMastersSideBySide},
 	{m: "SkipsWhenSealed", hazard: "H35", name: "with best effort, fences skip only once the loss has a seal", scenario: scenarioFlushes},
 	{m: "NoLossSeen", hazard: "H35", name: "with best effort, an answer does not tell of a loss", scenario: scenarioFlushes},
-	{m: "UndatedLoss", hazard: "H35", name: "with best effort, a seal loses the time from which fences skip", scenario: scenarioFlushes},
 	{m: "StillFloor", hazard: "H35", name: "with best effort, fences skip to the same number twice", scenario: scenarioCounterEvictedAfterSkip},
 	{m: "NoRoomToSkip", hazard: "H35", name: "with best effort, nodes refuse a fence that has skipped", scenario: scenarioNodeMissesSkip},
 	{m: "OneHello", hazard: "H12", name: "a failover client trusts the only sentinel that it hears", scenario: scenarioOneHello},

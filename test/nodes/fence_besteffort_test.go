@@ -88,7 +88,6 @@ func TestFenceWithBestEffort_DiffersOnTwoMastersAtOnce_OnRedis(t *testing.T) {
 			b := unwaitingLocker(t, redlock.Master(&redis.Options{Addr: servers[1].Addr()}))
 			rival, err := b.TryAcquire(ctx, "account:3")
 			require.NoError(t, err, "the replica has lagged, and has no quarantine")
-			require.Greater(t, rival.Fence(), held.Fence())
 
 			var meanwhile sync.WaitGroup
 			meanwhile.Go(func() { ofOld = append(ofOld, transferTokens(t, a)...) })
@@ -96,6 +95,7 @@ func TestFenceWithBestEffort_DiffersOnTwoMastersAtOnce_OnRedis(t *testing.T) {
 			meanwhile.Wait()
 
 			requireApart(t, ofOld, ofNew)
+			require.Greater(t, rival.Fence(), held.Fence())
 			require.NoError(t, held.Release(ctx))
 			require.NoError(t, rival.Release(ctx))
 		})

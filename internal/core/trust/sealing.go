@@ -101,8 +101,7 @@ func (n *State) ReadSealReply(r *backend.Reply, now clock.Moment) (hasFailed boo
 			n.seal.passed = false
 			// Only our own seal may be rewritten: a change record is bound to the exact text of a closed or retired seal.
 			// With best effort the timestamp stays, since fencing tokens skip ahead from it.
-			mayClear := n.settings.HasQuarantine() //mutant:UndatedLoss true
-			n.seal.hasTime = got.At != 0 && got.Spec == n.spec() && mayClear
+			n.seal.hasTime = got.At != 0 && got.Spec == n.spec() && n.settings.HasQuarantine()
 		}
 		return false
 	}

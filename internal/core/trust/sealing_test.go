@@ -72,3 +72,14 @@ func TestAClientEndsOnlyAQuarantineThatItHasRead(t *testing.T) {
 		require.Equal(t, ends, n.BeginSeal(at(time.Minute)).Shortens)
 	}
 }
+
+// The fencing tokens of best effort skip ahead from a seal's timestamp, for longer than a quarantine may last.
+func TestOnlyAModeWithAQuarantineClearsASealsTime(t *testing.T) {
+	for mode, clears := range map[string]bool{seal.Strict: true, seal.BestEffort: false} {
+		n := loneState(Address)
+		n.settings.Mode = mode
+		n.ReadSealReply(&backend.Reply{Code: backend.OK, Seal: n.spec().Text(time.Second, "id")}, at(time.Second))
+
+		require.Equal(t, clears, n.Wants(at(time.Minute)).Rewrite, mode)
+	}
+}
