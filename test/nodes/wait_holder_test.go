@@ -48,7 +48,7 @@ func TestHolderWaitServesACrowdThroughAnOutage(t *testing.T) {
 }
 
 func playCrowd(t *testing.T, stage outageStage, event string) {
-	lockers := newTrier(t, stage.url, "crowd", 0, event != "first start").lockers
+	lockers := newTrier(t, stage.url, "crowd", outageWait, event != "first start").lockers
 	ctx, cancel := context.WithTimeout(t.Context(), outageWait)
 	defer cancel()
 	var callers sync.WaitGroup
