@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // check --seal says of each node what it did. A quarantine is no failure; a node that it cannot seal is one.
@@ -42,7 +45,8 @@ func TestSealGivesTheQuarantineAsANumber(t *testing.T) {
 	require.Regexp(t, `"quarantine": "[^"]+",\s*"quarantine_ms": \d+`, call(t, f.env, "check", "--seal", "--json").out)
 }
 
-// Each start of the command is a new client, which cannot tell this outage from new servers.
+// Each start of the command is a new client, which cannot tell this outage from new servers. So it names the test mode only
+// for a developer's machine.
 func TestRun_DoesNotAdviseInitAfterAnEmptyRestart(t *testing.T) {
 	f := longFleet(t)
 	for _, server := range f.servers {
@@ -50,7 +54,20 @@ func TestRun_DoesNotAdviseInitAfterAnEmptyRestart(t *testing.T) {
 	}
 	r := call(t, f.env, "run", "--wait", "0s", "job", "--", "true")
 	require.Contains(t, r.err, "is new or has lost its data")
-	require.NotRegexp(t, `\binit\b|test-mode|TEST_MODE`, r.err)
+	const forDevelopers = "on a developer's own machine, and never in production, skip the wait with --unsafe-test-mode and an unused --prefix"
+	require.NotRegexp(t, `\binit\b|test-mode|TEST_MODE`, strings.ReplaceAll(r.err, forDevelopers, ""))
+}
+
+// The notice on a new server says that the wait ends, and its advice works once that server is in use.
+func TestRun_TellsADeveloperHowToSkipTheFirstWait(t *testing.T) {
+	env := []string{"REDLOCK_NODES=" + redistest.Start(t, 1, redisproc.Options{})[0].Addr(), "REDLOCK_NODE_TIMEOUT=2s"}
+
+	said := call(t, env, "run", "--wait", "0s", "job", "--", "true").err
+	require.Regexp(t, "this ends by itself.*--unsafe-test-mode and an unused --prefix", said)
+
+	require.Contains(t, call(t, env, "init", "--force", "--prefix", "used:").out, "initialized")
+	require.Equal(t, 78, call(t, env, "run", "--unsafe-test-mode", "--prefix", "used:", "job", "--", "true").code)
+	require.Zero(t, call(t, env, "run", "--unsafe-test-mode", "--prefix", "dev:", "--wait", "0s", "job", "--", "true").code)
 }
 
 // Unsafe test mode is refused on sealed nodes. On empty nodes the commands work at once, print a warning, and write no seal.
