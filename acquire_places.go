@@ -8,7 +8,7 @@ import (
 )
 
 // This file finds where on a Cluster the keys of a call are. A script reaches only one bucket, so a call whose keys are
-// in several makes its attempts in parts (acquire_parts.go).
+// in several makes its attempts in parts (acquire_attempt_parts.go).
 
 // place is the keys of a call that share one bucket on every vote.
 type place struct {

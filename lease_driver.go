@@ -27,7 +27,7 @@ import (
 //   - The driver of an attempt that has won renews the lease and ends it (lease_*.go).
 //   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (lease_hold.go,
 //     lease_reentry.go).
-//   - On a Cluster, a lease whose keys are in several buckets has a driver for each (acquire_parts.go, lease_parts.go).
+//   - On a Cluster, a lease whose keys are in several buckets has a driver for each (lease_parts.go).
 //
 // Only these files take the driver's mutex or read its state, which test/repo checks.
 

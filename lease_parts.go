@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// This file makes one lease of the parts that an attempt has won on a Cluster (acquire_parts.go). Each part has a driver,
+// This file makes one lease of the parts that an attempt has won on a Cluster (acquire_attempt_parts.go). Each part has a driver,
 // which renews it. The Lease, its contexts and the hooks know only the first. Its methods pass their work along the
 // chain of the others, and the loss of any part ends all.
 //

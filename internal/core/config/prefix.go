@@ -43,7 +43,7 @@ func (e *PrefixError) Error() string {
 	}
 
 	shown := strconv.Quote(e.Value)
-	if e.mayHaveSecret() {
+	if len(e.Value) > maxPrefix || e.mayHaveSecret() {
 		shown = "its value"
 	}
 	return fmt.Sprintf("%s has %s, %s; correct the variable, or unset it for the default prefix %q", shown, e.Has, risk, DefaultPrefix)
@@ -94,9 +94,6 @@ var prefixAccidents = []struct {
 func checkPrefix(value string) error {
 	if value == "" {
 		return &PrefixError{}
-	}
-	if len(value) > maxPrefix {
-		return nil // the Locker refuses it, without repeating it
 	}
 
 	for _, l := range prefixAccidents {
