@@ -49,6 +49,7 @@ func (m *Mutex) keepPlain(ctx context.Context, k *link, lease *redlock.Lease) er
 	if errors.Is(err, errPlainTaken) {
 		m.undoPlain(ctx, k, lease.Token())
 		_ = lease.Release(ctx)
+		m.refute(m.Lease())
 	}
 	return err
 }

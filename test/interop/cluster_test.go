@@ -268,16 +268,25 @@ func TestCluster_OnlyAnotherHoldersKeyRefuses(t *testing.T) {
 	})
 
 	t.Run("a second holder is reported", func(t *testing.T) {
-		for _, call := range []func(*ours.Mutex) (bool, error){(*ours.Mutex).Extend, (*ours.Mutex).Unlock} {
-			m := locked(t)
+		for _, call := range []func(*ours.Mutex){
+			func(m *ours.Mutex) { requireTaken(t, errorOf(m.Unlock())) },
+			func(m *ours.Mutex) {
+				requireTaken(t, errorOf(m.Extend()))
+				require.Negative(t, time.Until(m.Until()))
+			},
+			func(m *ours.Mutex) {
+				valid, err := m.Valid()
+				require.NoError(t, err)
+				require.False(t, valid)
+			},
+		} {
+			m := r.ourMutex(t.Name())
+			require.NoError(t, m.Lock())
 			require.NoError(t, r.client.Del(t.Context(), t.Name()).Err())
 			old := r.theirMutex(t.Name())
 			require.NoError(t, old.TryLock())
 
-			valid, err := m.Valid()
-			require.NoError(t, err)
-			require.False(t, valid)
-			requireTaken(t, errorOf(call(m)))
+			call(m)
 			succeeds(t, old.Unlock)
 		}
 	})
