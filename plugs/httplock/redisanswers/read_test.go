@@ -126,23 +126,22 @@ func TestReplay_SendsNoWrite(t *testing.T) {
 	}
 }
 
+// The replica is a server that never gets the master's writes.
 func TestReplay_NeedsNoLockBesideALaggingReplica(t *testing.T) {
-	testmain.Long(t)
-	g := locktest.StartGroup(t)
-	require.NoError(t, g.Calm(t.Context()))
-	client := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), RouteRandomly: true})
+	master, replica := newClient(t), newClient(t)
+	nodes := []redis.ClusterNode{{Addr: master.Options().Addr}, {Addr: replica.Options().Addr}}
+	slots := func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: nodes}}, nil
+	}
+	client := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: slots, ReadOnly: true})
 	defer client.Close()
 	s := newShop(t, redisanswers.New(client, time.Hour), "lock:")
-	for _, replica := range g.Replicas {
-		require.NoError(t, replica.Stall(t.Context()))
-	}
 	s.order("k", 0)
 
 	require.NoError(t, s.locker.Close())
 
-	for range 30 { // some of them read from a replica
-		require.Equal(t, "200 [true] lock:", s.order("k", 0))
-	}
+	require.Equal(t, "200 [true] lock:", s.order("k", 0))
+	require.NotEmpty(t, statsOf(t, replica, "get"), "the client reads from the replica")
 }
 
 func TestGet_SendsAWriteThatChangesNothing(t *testing.T) {
