@@ -150,8 +150,8 @@ const maxToken = 512
 // Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals do not
 // restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal lasts until its
 // TTL ends. Until then there may be two holders. For a hundredth of the TTL after the last renewal, the holder's
-// process may still hand the lease over to another of its callers. The copy of a lock ([WithBucket]) is deleted
-// by its holder, or by a Locker with that option.
+// process may still hand the lease over to another of its callers. If the holder has [WithBucket] and has died,
+// its second key lasts for its TTL, unless this Locker has that option too.
 //
 // A holder that releases within a second may hand its token over to another caller of its process ([Lease.Release]), and
 // Break then ends that caller's lease. The token of a longer hold passes to nobody.

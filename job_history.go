@@ -370,7 +370,8 @@ type ResetResult struct {
 // next run have another time zone. A tick that has run stays used; to repeat it, run the job without a tick.
 //
 // Reset holds the lock while it works. It waits for the lock as [Locker.Acquire] does, with the same options and
-// errors, except that no period, tick or crash pause blocks it.
+// errors, except that no period, tick or crash pause blocks it. Callers with [WithBucket] have a second period and pause,
+// which only a Reset with that option ends.
 func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (ended ResetResult, err error) {
 	if err := l.checkNativeName(name); err != nil {
 		return ended, err

@@ -203,7 +203,6 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	for _, bucket := range l.nodes.Places(t.Name, t.Bucket) {
 		records = append(records, marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, bucket), t.Token))
 	}
-	record := records[len(records)-1] // a client of 0.8 knows only that of the copy, so that one decides
 
 	for tries := 1; ; tries++ {
 		lease, err := r.takeTicket(ctx, records)
@@ -212,14 +211,16 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		}
 
 		// Each node runs this read after the undo of the attempt, so it shows whether the ticket was restored.
-		state := record.Read(context.WithoutCancel(ctx), t.Recorded)
+		state := readTicket(context.WithoutCancel(ctx), t, records)
 		if state.Dead {
 			if err := l.nodes.RequireInForce(context.WithoutCancel(ctx), t.Name, t.Bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 				return nil, err // the ticket may still be valid on the list of nodes that is in force
 			}
-			record.DeleteRemains(ctx, state)
-			for _, own := range records[:len(records)-1] {
-				own.Discard(ctx, state)
+			if len(records) == 1 {
+				records[0].DeleteRemains(ctx, state)
+			} else { // state shows only one of the places
+				records[0].Discard(ctx, state)
+				records[1].Discard(ctx, state)
 			}
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
@@ -251,6 +252,17 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			return nil, err
 		}
 	}
+}
+
+// readTicket returns the state of a ticket. Of two records, that of the copy decides, since a client of 0.8 knows no other.
+func readTicket(ctx context.Context, t *token.Ticket, records []*marker.Ticket) marker.TicketState {
+	last := len(records) - 1
+	for _, own := range records[:last] {
+		if state, hasEnded := own.ReadOtherPlace(ctx); hasEnded {
+			return state
+		}
+	}
+	return records[last].Read(ctx, t.Recorded)
 }
 
 var errTicketOnTooFew = errors.New("too few of the nodes that answered have the ticket: other nodes are unreachable, or another caller is redeeming it; try again")

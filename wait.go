@@ -68,6 +68,13 @@ func (r *request) waitInLine(ctx context.Context) (*Lease, error) {
 		if !errors.Is(err, errOtherBucket) {
 			return lease, err
 		}
+
+		// Callers that change lines refuse each other with the own key, which each holds for a moment. Without a pause they
+		// would chase each other from line to line.
+		retryAt := time.Now().Add(min(r.backoff(), r.limits.waitLeft(time.Now())))
+		if err := r.pauseUntil(ctx, r.verdict, retryAt); err != nil {
+			return nil, err
+		}
 		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -380,6 +381,63 @@ func TestBucket_DeadTicketFreesTheOwnKey(t *testing.T) {
 
 		require.ErrorIs(t, errOf(l.Redeem(t.Context(), ticket)), redlock.ErrTicket)
 		require.NoError(t, errOf(l.TryAcquire(t.Context(), name)))
+	})
+}
+
+func TestBucket_BreakWithoutItEndsATicket(t *testing.T) {
+	for then, isOver := range map[string]func(l *redlock.Locker, name, ticket string, bucket redlock.LockOption) bool{
+		"Redeem": func(l *redlock.Locker, _, ticket string, _ redlock.LockOption) bool {
+			return errors.Is(errOf(l.Redeem(context.Background(), ticket)), redlock.ErrTicket)
+		},
+		"TryAcquire": func(l *redlock.Locker, name, _ string, bucket redlock.LockOption) bool {
+			return errOf(l.TryAcquire(context.Background(), name, bucket)) == nil
+		},
+	} {
+		t.Run(then, func(t *testing.T) {
+			withEachOverlap(t, func(t *testing.T, c fakeCluster, name string, bucket redlock.LockOption) {
+				l := c.process()
+				given := acquire(t, l, name, bucket)
+				ticket, err := given.Ticket(t.Context(), time.Hour)
+				require.NoError(t, err)
+
+				require.NoError(t, l.Break(t.Context(), name, given.Token()))
+				time.Sleep(time.Minute)
+				require.True(t, isOver(l, name, ticket, bucket))
+			})
+		})
+	}
+}
+
+func TestBucket_ShowsTheRunOfACallerWithoutIt(t *testing.T) {
+	withEachOverlap(t, func(t *testing.T, c fakeCluster, name string, bucket redlock.LockOption) {
+		acquire(t, c.process(), name, redlock.WithOncePer(time.Hour))
+
+		job, err := c.process(bucket).Job(t.Context(), name)
+		require.NoError(t, err)
+		require.Equal(t, redlock.RunRunning, job.Runs[0].Outcome)
+	})
+}
+
+func TestBucket_WaitersForACopyDoNotChaseEachOther(t *testing.T) {
+	onFakeCluster(t, 3, func(t *testing.T, c fakeCluster) {
+		const processes = 6
+		name, bucket := locktest.Overlapping(0)
+		c.KeyIn(bucket, name).Put("old client", 5*time.Second)
+		for _, mem := range c.Mems {
+			mem.Delay(time.Millisecond)
+		}
+
+		var attempts atomic.Int64
+		count := redlock.WithHooks(redlock.Hooks{AcquireDone: func(_ context.Context, e redlock.AcquireEvent) { attempts.Add(int64(e.Attempts)) }})
+		var callers sync.WaitGroup
+		for range processes {
+			l := c.process(count, redlock.WithBucket(bucket), redlock.WithFair())
+			callers.Go(func() { assert.NoError(t, l.Do(t.Context(), name, func(context.Context) error { return nil })) })
+		}
+		callers.Wait()
+		synctest.Wait()
+
+		require.Less(t, attempts.Load(), int64(30*processes))
 	})
 }
 

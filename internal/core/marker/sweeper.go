@@ -42,11 +42,17 @@ func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, seenIn, buc
 			ticket := NewTicket(s.Set, name, cmp.Or(seenIn, long.Key), long.Token)
 			// With false, a key needs no ticket record. So a long lease, whose key is on a quorum, is Redeemable too.
 			state := ticket.Read(ctx, false)
-
-			// A client of 0.8 redeems only the copy, and leaves the own key behind.
-			if state.given && seenIn != bucket && NewTicket(s.Set, name, bucket, long.Token).Read(ctx, false).spent {
-				state = TicketState{Dead: true, spent: true, recorded: true, remains: true}
+			for _, place := range s.Set.Places(name, bucket) {
+				if place == seenIn || !state.given {
+					continue
+				}
+				if ended, hasEnded := NewTicket(s.Set, name, cmp.Or(place, long.Key), long.Token).ReadOtherPlace(ctx); hasEnded {
+					ticket.Discard(ctx, ended)
+					swept.Store(true)
+					return
+				}
 			}
+
 			if state.Redeemable {
 				s.rememberAlive(long)
 			}

@@ -96,10 +96,10 @@ type TicketState struct {
 	Used          bool  // somebody has redeemed the ticket, or ended it with Break
 	Unanswered    []int // the nodes that gave no usable answer
 
-	spent    bool // some node records that the ticket was redeemed
-	recorded bool // some node has a ticket record for the token
-	given    bool // some node records that the giver's lease has ended
-	remains  bool // the giver's key still exists on some node
+	records int  // how many nodes have a ticket record for the token
+	spent   bool // some node records that the ticket was redeemed
+	given   bool // some node records that the giver's lease has ended
+	remains bool // the giver's key still exists on some node
 }
 
 // Read returns the state of the ticket, after a failed attempt to redeem it or for a Sweeper. If needsRecord is set, a
@@ -145,7 +145,9 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 		pastOffer := phase != "" && phase != backend.TicketOffered
 		s.spent = s.spent || phase == backend.TicketUsed
 		s.Used = s.Used || s.spent || markedAsEnded
-		s.recorded = s.recorded || phase != ""
+		if phase != "" {
+			s.records++
+		}
 		s.given = s.given || pastOffer
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
 	}
@@ -155,6 +157,17 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 	s.Redeemable = !s.Dead && redeemable >= t.set.Majority
 	s.BeingRedeemed = taking > 0
 	return s
+}
+
+// ReadOtherPlace reads a ticket that was given at two places ([nodeset.Set.Places]), and reports whether it has ended at
+// this one. It has then ended at both: a client of 0.8 redeems only the copy, and a Break without WithBucket deletes only
+// the own key. A ticket of 0.8 was never at the own key, which does not end it.
+func (t *Ticket) ReadOtherPlace(ctx context.Context) (s TicketState, hasEnded bool) {
+	s = t.Read(ctx, false)
+	if s.spent {
+		return s, true
+	}
+	return s, s.Dead && s.records >= t.set.Majority
 }
 
 // DeleteRemains deletes the remaining keys of a dead ticket, and reports whether there were any. The caller must know
@@ -183,7 +196,7 @@ func (t *Ticket) Discard(ctx context.Context, s TicketState) {
 // are left alone. s is the result of Read. sweep reports whether it deleted keys.
 func (t *Ticket) sweep(ctx context.Context, s TicketState) bool {
 	switch {
-	case !s.recorded:
+	case s.records == 0:
 		//mutant:SweepsUnrecorded return t.DeleteRemains(ctx, s)
 	case s.spent:
 		return t.DeleteRemains(ctx, s)

@@ -188,12 +188,15 @@ type Status struct {
 func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s Status, err error) {
 	v := newView(set, name, bucket)
 	var longest period
+	var answers []node.Answer
 	for range v.eachPlace {
 		err = cmp.Or(err, v.refresh(ctx))
+		answers = append(answers, v.answers...)
 		if all := v.periods(); len(all) > 0 && all[0].left > longest.left {
 			longest = all[0]
 		}
 	}
+	v.answers = answers // a run goes on if its holder is at either place
 	s.Period = longest.run
 	s.Left = longest.left
 

@@ -63,7 +63,7 @@ if step == 'take' then
   -- new token already, this call is a repeat.
   local valid = state == 0 and (phase ~= '' or ARGV[7] ~= 'record') --mutant:AnyTicket type(holder) == 'string'
   if ARGV[7] == 'nothing' then -- the caller has redeemed the ticket in another bucket
-    valid = holder == token or not holder
+    valid = holder == token or not holder and phase == '' -- a record without its key was broken
   end
   if holder ~= id and not valid then
     return {0, now}
