@@ -89,6 +89,7 @@ var otherFields = map[string]string{
 	"Refusals":               "read after a split vote, which is not searched",
 	"Nodes.Queued":           "read after a split vote, which is not searched",
 	"Nodes.owed":             "releases are not searched",
+	"Nodes.SharesKey":        "releases are not searched",
 }
 
 // tokenFields are those of the embedded node.Token. None changes in a search, but for Newest, which follows seq.
