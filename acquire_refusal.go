@@ -188,9 +188,17 @@ func (r *request) logQuarantine(q *QuorumError) {
 		return
 	}
 
-	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrQuarantined) }); i >= 0 {
-		r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine", "name", r.name, "for", left, "error", errs[i])
+	i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrQuarantined) })
+	if i < 0 {
+		return
 	}
+
+	// On new servers, every process but the one that has sealed them gets this message.
+	message := "redlock: no quorum while nodes are in quarantine"
+	if diag.OnlyNeedsTime(errs[i]) {
+		message += "; this ends by itself, and a call that waits then goes on"
+	}
+	r.l.log.Warn("quarantine", message, "name", r.name, "for", left, "error", errs[i])
 }
 
 // refreshQuarantines updates the quarantine errors in q to show whether each quarantine has started and, if not, why.

@@ -51,3 +51,12 @@ func LooksNew(err error) bool {
 	q, ok := errtype.As[*Quarantined](err)
 	return ok && q.LooksNew
 }
+
+// OnlyNeedsTime reports whether err is that of a node whose quarantine has begun, and ends without anybody's help.
+func OnlyNeedsTime(err error) bool {
+	q, ok := errtype.As[*Quarantined](err)
+	if !ok {
+		return false
+	}
+	return q.Do == "" && !q.Evicted && q.Unsealed == nil
+}
