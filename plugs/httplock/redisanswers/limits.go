@@ -6,12 +6,14 @@ import (
 	_ "embed"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/plugs/httplock"
 	"github.com/redlock-go/redlock/plugs/httplock/internal/stores"
 )
 
@@ -22,7 +24,14 @@ const (
 	smallAnswer = 560
 	// memberLength is how much of its digest stands for a key in the set of all keys. Two that are equal count as one.
 	memberLength = 14
+	// apartTime bounds the work on the limits that goes on after its request.
+	apartTime = 5 * time.Second
 )
+
+// patience is how long a request waits for the limits once its own commands are done. Tests change it.
+var patience = 250 * time.Millisecond
+
+var errLate = errors.New("redisanswers: the counts are late; check the servers, above all that of the hash tag {limits}")
 
 //go:embed count.lua
 var countSource string
@@ -44,33 +53,50 @@ func setsOf(common, scope string) (keysSet, bytesSet string) {
 	return stores.Key(keysSet, scope), stores.Key(bytesSet, scope)
 }
 
-// countKeys queues the counts of the keys that have not expired: those of the scope, and those without one.
-func countKeys(ctx context.Context, pipe redis.Pipeliner, at places) []*redis.IntCmd {
-	count := func(scope string) *redis.IntCmd {
-		keysSet, _ := setsOf(at.common, scope)
-		return pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf")
-	}
+// startApart starts work on the limits beside a request's own commands, and returns a brief wait for its result. The sets
+// may be on another server than the answer, and a shared pipeline would hang or fail with that server.
+func startApart(ctx context.Context, work func(context.Context) error) (await func() error) {
+	result := make(chan error, 1) // buffered, since the request may have gone on
+	go func() {
+		// The work outlives its request, or the answers that a late count displaces would stay whole.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), apartTime)
+		defer cancel()
+		result <- work(ctx)
+	}()
 
-	if at.scope == "" {
-		return []*redis.IntCmd{count("")}
+	return func() error {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(patience):
+			return errLate
+		}
 	}
-	return []*redis.IntCmd{count(""), count(at.scope)}
 }
 
-// isFull reports whether the counts reach the limit of keys. An error of a count alone is no reason to refuse a request.
-func (a *Answers) isFull(counts []*redis.IntCmd) bool {
+// checkRoom returns [httplock.ErrFull] if the keys that have not expired reach their limit: those of the scope, and
+// those without one.
+func (a *Answers) checkRoom(ctx context.Context, at places) error {
+	pipe := a.client.Pipeline()
+	var counts []*redis.IntCmd
+	for _, scope := range slices.Compact([]string{"", at.scope}) {
+		keysSet, _ := setsOf(at.common, scope)
+		counts = append(counts, pipe.ZCount(ctx, keysSet, strconv.FormatInt(time.Now().UnixMilli(), 10), "+inf"))
+	}
+	_, err := pipe.Exec(ctx)
+
 	var keys int64
 	for _, count := range counts {
 		keys += count.Val()
 	}
-	return keys >= int64(a.limits.Keys)
+	if keys >= int64(a.limits.Keys) {
+		return httplock.ErrFull
+	}
+	return err
 }
 
-// evaluate is EVAL or EVALSHA.
-type evaluate func(ctx context.Context, script string, keys []string, args ...any) *redis.Cmd
-
 // count adds an answer of the given size to the sets. The result has the keys of the answers that it displaces.
-func (a *Answers) count(ctx context.Context, eval evaluate, script string, at places, size int) *redis.Cmd {
+func (a *Answers) count(ctx context.Context, at places, size int) *redis.Cmd {
 	if size <= smallAnswer {
 		size = 0
 	}
@@ -80,7 +106,8 @@ func (a *Answers) count(ctx context.Context, eval evaluate, script string, at pl
 	}
 
 	keysSet, bytesSet := setsOf(at.common, at.scope)
-	return eval(ctx, script, []string{keysSet, bytesSet}, at.key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds(), member)
+	return countScript.Run(ctx, a.client, []string{keysSet, bytesSet},
+		at.key, size, a.limits.Bytes, time.Now().UnixMilli(), a.lasting.Milliseconds(), member)
 }
 
 // displace replaces the answers that a count has displaced by their receipts.
@@ -97,7 +124,7 @@ func (a *Answers) displace(ctx context.Context, counted *redis.Cmd) error {
 		all = append(all, at)
 		keys = append(keys, at.keys()...)
 	}
-	gets := a.read(ctx, keys, func(redis.Pipeliner) {})
+	gets := a.read(ctx, keys)
 
 	// KeepTTL lets a receipt expire when its answer would have. Without XX, a key that has just expired would stay for ever.
 	writes := a.client.Pipeline()

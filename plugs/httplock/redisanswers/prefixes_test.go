@@ -144,17 +144,24 @@ func TestLimits_AReceiptIsSmall(t *testing.T) {
 	require.Less(t, client.StrLen(t.Context(), keys[0]).Val(), int64(210))
 }
 
-// trips is a hook that counts the round trips of a client.
+// trips is a hook that counts the round trips of a client. It leaves out those to the sets of the limits, which go at the
+// same time as others: TestLimits_NeverHoldUpOrFailARequest checks that.
 type trips struct{ n int }
+
+func (h *trips) add(first redis.Cmder) {
+	if name := first.Name(); name != "zcount" && name != "evalsha" {
+		h.n++
+	}
+}
 
 func (*trips) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 func (h *trips) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { h.n++; return next(ctx, cmd) }
+	return func(ctx context.Context, cmd redis.Cmder) error { h.add(cmd); return next(ctx, cmd) }
 }
 
 func (h *trips) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { h.n++; return next(ctx, cmds) }
+	return func(ctx context.Context, cmds []redis.Cmder) error { h.add(cmds[0]); return next(ctx, cmds) }
 }
 
 func TestRoundTrips_AreAtTheirFloor(t *testing.T) {

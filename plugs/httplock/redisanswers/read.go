@@ -68,11 +68,10 @@ func execute(ctx context.Context, pipe redis.Pipeliner, gets []*redis.StringCmd)
 	}
 }
 
-// read returns the GET of each key. A GET has the error redis.Nil only if the master lacks the key. more adds further
-// commands to the same round trip. It is called for each try, since hooks change the commands that pass them.
-func (a *Answers) read(ctx context.Context, keys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
+// read returns the GET of each key. A GET has the error redis.Nil only if the master lacks the key.
+func (a *Answers) read(ctx context.Context, keys []string) []*redis.StringCmd {
 	isMoved := func(get *redis.StringCmd) bool { return errors.Is(get.Err(), errMoved) }
-	gets := a.readOnce(ctx, keys, keys, more)
+	gets := a.readOnce(ctx, keys, keys)
 
 	for _, pause := range movedPauses {
 		if !slices.ContainsFunc(gets, isMoved) {
@@ -90,7 +89,7 @@ func (a *Answers) read(ctx context.Context, keys []string, more func(redis.Pipel
 		for i, get := range gets {
 			sentKeys[i] = keyOf(get)
 		}
-		gets = a.readOnce(ctx, keys, sentKeys, more)
+		gets = a.readOnce(ctx, keys, sentKeys)
 	}
 	return gets
 }
@@ -99,7 +98,7 @@ func (a *Answers) read(ctx context.Context, keys []string, more func(redis.Pipel
 func keyOf(get *redis.StringCmd) string { return fmt.Sprint(get.Args()[1]) }
 
 // readOnce is one try of read. sentKeys are the keys as the client's hooks are expected to send them.
-func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string, more func(redis.Pipeliner)) []*redis.StringCmd {
+func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string) []*redis.StringCmd {
 	pipe := a.client.Pipeline()
 	writes := make([]*emptyWrite, len(keys))
 	gets := make([]*redis.StringCmd, len(keys))
@@ -109,7 +108,6 @@ func (a *Answers) readOnce(ctx context.Context, keys, sentKeys []string, more fu
 		_ = pipe.Process(ctx, writes[i]) // only queues the command
 		gets[i] = pipe.Get(ctx, key)
 	}
-	more(pipe)
 	execute(ctx, pipe, gets)
 
 	// Other refusals of the write, as with a full memory, say nothing against the read.

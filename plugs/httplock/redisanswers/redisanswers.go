@@ -6,7 +6,8 @@
 //
 //	~idempotency:* +get +set +eval +evalsha +zadd +zcount +zincrby +zrange +zrem +zremrangebyscore +pttl +pexpire
 //
-// With only GET and SET the store works, but cannot apply its limits, and logs that.
+// With only GET and SET the store works, but cannot apply its limits, and logs that. It also goes on without them
+// if the counts fail, or take 250 ms longer than the response's own commands.
 //
 // A response is replayed after a plain GET, so also while the server takes no writes. Only the master can say that there
 // is none, also if the client has read routing or a client-side cache. To that end the GET is repeated with a SET that
@@ -79,9 +80,9 @@ func (a *Answers) Get(ctx context.Context, key string) (*httplock.Answer, error)
 		}
 	}
 
-	var counts []*redis.IntCmd
-	answer, _, err := at.choose(a.read(ctx, at.keys(), func(pipe redis.Pipeliner) { counts = countKeys(ctx, pipe, at) }))
-	if answer == nil && err == nil && a.isFull(counts) {
+	awaitRoom := startApart(ctx, func(ctx context.Context) error { return a.checkRoom(ctx, at) })
+	answer, _, err := at.choose(a.read(ctx, at.keys()))
+	if answer == nil && err == nil && errors.Is(awaitRoom(), httplock.ErrFull) {
 		return nil, httplock.ErrFull
 	}
 	return answer, err
@@ -100,37 +101,41 @@ func (a *Answers) Put(ctx context.Context, key string, answer *httplock.Answer) 
 		return err
 	}
 
-	// Requests of other prefixes hold other locks, so only NX keeps this answer from replacing one of theirs.
 	at := placesOf(key)
+	writing, endWriting := context.WithCancel(ctx)
+	defer endWriting()
+	awaitLimits := startApart(ctx, func(ctx context.Context) error {
+		counted := a.count(ctx, at, len(text))
+		<-writing.Done() // the answer itself may be among the displaced
+		return a.displace(ctx, counted)
+	})
+
+	if err := a.write(ctx, at, answer, text); err != nil {
+		return err
+	}
+	endWriting()
+
+	// A failed count is no failed Put, or the middleware would keep the lock and write the stored answer again.
+	if err := awaitLimits(); err != nil {
+		a.warnOfLimits(err)
+	}
+	return nil
+}
+
+// write stores text, which stands for answer.
+func (a *Answers) write(ctx context.Context, at places, answer *httplock.Answer, text []byte) error {
+	// Requests of other prefixes hold other locks, so only NX keeps this answer from replacing one of theirs.
 	place, how := at.own, redis.SetArgs{TTL: a.lasting}
 	if stores.IsOwn(answer.Header, at.scope) {
 		place = at.common
 		how.Mode = "NX"
 	}
 
-	pipe := a.client.Pipeline()
-	set := pipe.SetArgs(ctx, place, text, how)
-	counted := a.count(ctx, pipe.EvalSha, countScript.Hash(), at, len(text))
-	_, err = pipe.Exec(ctx)
-
-	switch {
-	case set.Val() == "OK":
-	case errors.Is(set.Err(), redis.Nil):
-		if err := a.putWhereTaken(ctx, at, text); err != nil {
-			return err
-		}
-	default:
-		return cmp.Or(set.Err(), err) // go-redis sets a failed login on none of the commands
+	err := a.client.SetArgs(ctx, place, text, how).Err()
+	if errors.Is(err, redis.Nil) {
+		return a.putWhereTaken(ctx, at, text)
 	}
-
-	// A failed count is no failed Put, or the middleware would keep the lock and write the stored answer again.
-	if redis.HasErrorPrefix(counted.Err(), "NOSCRIPT") {
-		counted = a.count(ctx, a.client.Eval, countSource, at, len(text))
-	}
-	if err := a.displace(ctx, counted); err != nil {
-		a.warnOfLimits(err)
-	}
-	return nil
+	return err
 }
 
 // putWhereTaken stores an answer whose common key is taken: in place of an earlier one of its scope, or else beside it.

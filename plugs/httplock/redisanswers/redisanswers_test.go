@@ -21,7 +21,12 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-func TestMain(m *testing.M) { testmain.Run(m) }
+var defaultPatience = *redisanswers.Patience
+
+func TestMain(m *testing.M) {
+	*redisanswers.Patience = time.Minute
+	testmain.Run(m)
+}
 
 // Get returns nil for an unknown key, exactly what Put stored for a known one, and an error if the server is down. The key
 // has the store's TTL.
