@@ -77,6 +77,10 @@ func (m *Mutex) unlockBoth(ctx context.Context, k *link) error {
 
 	found, refusal := m.askPlain(context.WithoutCancel(ctx), k, cluster.PlainCall{Op: cluster.PlainDrop, Value: value})
 	err := m.unlock(ctx, k)
+	if found.IsTaken {
+		m.refute(lease)
+	}
+
 	hasExpired := errors.Is(err, ErrLockAlreadyExpired)
 	switch {
 	case errors.Is(refusal, redlock.ErrConfig):

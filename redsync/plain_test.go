@@ -81,3 +81,19 @@ func TestPlainKey_ACancelledLockIsNotGranted(t *testing.T) {
 		require.NoError(t, rs.NewMutex("job").TryLock())
 	})
 }
+
+func TestPlainKey_AnUnlockThatFindsAnotherHolderEndsUntil(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		l := locktest.OverFake(t, f.Votes(3, 0, 1, 2), redlock.WithMaxTTL(10*time.Second), locktest.NoLog)
+		require.NoError(t, l.InitForce(t.Context()))
+		m := redsync.Over(l).NewMutex("job")
+		require.NoError(t, m.Lock())
+
+		f.Mems[0].Put("lock:job", "foreign", time.Minute)
+		_, err := m.Unlock()
+
+		require.ErrorIs(t, err, redsync.ErrLockAlreadyExpired)
+		require.False(t, m.Until().After(time.Now()))
+	})
+}
