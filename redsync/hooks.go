@@ -41,7 +41,11 @@ func (r *Redsync) checkKeys(ctx context.Context, k *link, name string) error {
 
 // isWrapped reports whether a pool's client is inside a struct of the program, whose methods may change keys, too.
 func isWrapped(pool *source.Pool) bool {
-	switch pool.Client.(type) {
+	if pool.Client == nil {
+		return false
+	}
+
+	switch pool.Client().(type) {
 	case nil, *goredis.Client, *goredis.ClusterClient, *goredis.Ring:
 		return false
 	}
@@ -90,11 +94,11 @@ func askForKeys(ctx context.Context, pools []*source.Pool, name string) error {
 
 // askForKey asks through pool i. A script's key passes the same hooks as that of redsync's Unlock.
 func askForKey(ctx context.Context, i int, pool *source.Pool, name string) error {
-	if pool.Client == nil {
+	if pool.Client == nil || pool.Client() == nil {
 		return nil
 	}
 
-	key, err := pool.Client.Eval(ctx, "return KEYS[1]", []string{name}).Text()
+	key, err := pool.Client().Eval(ctx, "return KEYS[1]", []string{name}).Text()
 	switch {
 	case errors.Is(err, goredis.ErrClosed): // the client only gave its options, and locks nothing in an old program either
 		return nil

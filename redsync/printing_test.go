@@ -34,7 +34,7 @@ func (p ownPool) Voters(bool) ([]redlock.Node, error) { return redlock.ParseNode
 func printed(t *testing.T, v any) string {
 	var out bytes.Buffer
 	for _, v := range []any{v, struct{ Shown, hidden any }{v, v}} {
-		for _, verb := range []string{"%v", "%+v", "%#v"} {
+		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
 			fmt.Fprintf(&out, verb, v)
 		}
 		slog.New(slog.NewTextHandler(&out, nil)).Info("config", "value", v)

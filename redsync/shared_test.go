@@ -189,7 +189,8 @@ func TestALockThatExpiresDuringTheCheckOfItsClient(t *testing.T) {
 		d := newMemory(t, 1)
 		mutex := func(options ...redsync.Option) *redsync.Mutex {
 			nodes := func(bool) ([]redlock.Node, error) { return d.Nodes.Nodes(), nil }
-			return over(t, &source.Pool{ID: t.Name(), Client: &busy{}, Nodes: nodes}).NewMutex("job", options...)
+			client := &busy{}
+			return over(t, &source.Pool{ID: t.Name(), Client: func() goredislib.UniversalClient { return client }, Nodes: nodes}).NewMutex("job", options...)
 		}
 
 		require.ErrorIs(t, mutex().Lock(), redsync.ErrFailed)

@@ -23,8 +23,9 @@ import (
 func NewPool(delegate goredis.UniversalClient) redis.Pool {
 	inner := redisconn.Unwrap(delegate)
 	return &source.Pool{
-		ID: fmt.Sprintf("%p", inner), Client: delegate, ReadTimeout: readTimeout(inner),
-		Nodes: func(alone bool) ([]redlock.Node, error) { return voters(inner, alone) },
+		ID: fmt.Sprintf("%p", inner), ReadTimeout: readTimeout(inner),
+		Client: func() goredis.UniversalClient { return delegate },
+		Nodes:  func(alone bool) ([]redlock.Node, error) { return voters(inner, alone) },
 	}
 }
 
