@@ -212,7 +212,8 @@ func WithGroupName(name string) Option {
 // option cannot share a deployment. A server that evicts keys does not need it: see [WithCacheMode].
 //
 // After a restart, a failover or a flush, fencing tokens skip ahead, so that two holders get different ones. A resource
-// that checks them thus needs no quarantine; docs/service.md#not-waiting-for-a-quarantine has the conditions.
+// that checks them thus needs no quarantine. After each such event, and on a new Redis, a lock must be taken at least
+// 5 s before the next event; docs/service.md#not-waiting-for-a-quarantine has all conditions.
 func WithBestEffort() Option {
 	return lockerOption(func(s *settings) { s.bestEffort = true })
 }

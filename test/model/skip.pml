@@ -3,6 +3,9 @@
  * One node has a chain of masters. Each takes over with any counter that its predecessor has had so far, of which the model
  * tries none and the latest. Its clock is right, or a tick late. An old master goes on for LAG ticks.
  *
+ * The model dates a loss at once, and the code when a client notices it. So GAP stands for this condition: after each loss,
+ * and on a new Redis, a lock is taken at least that long before the next loss.
+ *
  * Unlike the other models, this one keeps dates: the chain is finite, and so is the time that matters. As in fence.pml, grants
  * use numbers more slowly than clocks run. The slow rise of the floor is left out: it acts like a few more grants. */
 
@@ -19,7 +22,7 @@ mtype = {
 #define LAG 2      /* ticks */
 #define SKIP (has(skip_the_lag) -> 2 * LAG : LAG)
 #ifndef GAP
-#define GAP 3      /* ticks between two losses, at least */
+#define GAP 3      /* ticks from the notice of a loss to the next loss, at least */
 #endif
 #define END 10     /* ticks */
 

@@ -6,6 +6,9 @@ import "github.com/redlock-go/redlock/internal/core/trust"
 // once, while the master that it replaces may still do so. Both would draw their tokens from the same time of day, or count
 // on from the same counter. So where other modes wait, its tokens skip ahead: it draws none below a floor, until its clock
 // has got there.
+//
+// A loss is dated when a client notices it. So the floors of two losses are in order only if a lock was taken after the
+// first, and at least 5 s before the second. A new Redis counts as a loss.
 
 // skipAhead is how far the floor is ahead of the time of the loss. Half of it is for an old master that goes on. The rest allows
 // for that master's clock, and for the lead of a proposal.
