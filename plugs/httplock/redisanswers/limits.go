@@ -77,7 +77,11 @@ func startApart(ctx context.Context, work func(context.Context) error) (await fu
 // checkRoom returns [httplock.ErrFull] if the keys that have not expired reach their limit: those of the scope, and
 // those without one.
 func (a *Answers) checkRoom(ctx context.Context, at places) error {
+	// The write takes the pipeline to the master. With read routing, a replica that lags would count too few.
 	pipe := a.client.Pipeline()
+	unscoped, _ := setsOf(at.common, "")
+	_ = pipe.Process(ctx, newEmptyWrite(ctx, unscoped, unscoped)) // only queues the command
+
 	var counts []*redis.IntCmd
 	for _, scope := range slices.Compact([]string{"", at.scope}) {
 		keysSet, _ := setsOf(at.common, scope)

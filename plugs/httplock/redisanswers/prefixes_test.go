@@ -148,8 +148,8 @@ func TestLimits_AReceiptIsSmall(t *testing.T) {
 // same time as others: TestLimits_NeverHoldUpOrFailARequest checks that.
 type trips struct{ n int }
 
-func (h *trips) add(first redis.Cmder) {
-	if name := first.Name(); name != "zcount" && name != "evalsha" {
+func (h *trips) add(last redis.Cmder) {
+	if name := last.Name(); name != "zcount" && name != "evalsha" {
 		h.n++
 	}
 }
@@ -161,7 +161,7 @@ func (h *trips) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 }
 
 func (h *trips) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { h.add(cmds[0]); return next(ctx, cmds) }
+	return func(ctx context.Context, cmds []redis.Cmder) error { h.add(cmds[len(cmds)-1]); return next(ctx, cmds) }
 }
 
 func TestRoundTrips_AreAtTheirFloor(t *testing.T) {

@@ -149,7 +149,7 @@ func TestGet_SendsAWriteThatChangesNothing(t *testing.T) {
 
 	requireNew(t, redisanswers.NewWithLimits(client, time.Hour, httplock.Limits{}), "new")
 
-	require.Regexp(t, "^calls=1,", statsOf(t, client, "set"))
+	require.Regexp(t, "^calls=2,", statsOf(t, client, "set"), "one for the answer, and one for the counts")
 	require.Equal(t, "0", redistest.Info(client.Info(t.Context(), "persistence").Val(), "rdb_changes_since_last_save"))
 }
 
