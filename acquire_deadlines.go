@@ -43,9 +43,9 @@ func (r *request) newLimits(tick tickLimits, now time.Time) limits {
 		lim.holder.left = opts.holderWait.limit
 	}
 
-	// A quorum wait above 0 only adds to WithWait. The tries of a mutex of package redsync end by their number.
-	refusesOutage := opts.hasQuorumWait && opts.quorumWait == 0 && !r.countsTries()
-	lim.mayEndSooner = opts.holderWait.isSet || refusesOutage
+	// The tries of a mutex of package redsync end by their number.
+	limitsOutage := opts.hasQuorumWait && !r.countsTries()
+	lim.mayEndSooner = opts.holderWait.isSet || limitsOutage
 
 	wait := opts.wait
 	if tick.wait > 0 {

@@ -16,11 +16,11 @@ import (
 
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The call then
-// returns [ErrNoQuorum]. With 0 it does so at once, whatever its other options. [Forever] waits until the context is done.
+// returns [ErrNoQuorum]. With 0 it does so at once. [Forever] waits until the context is done.
 //
-// A d above 0 never ends a call before its [WithWait], which has no limit by default; it does end one that has
-// [WithHolderWait]. Without the option, a call waits for the nodes as long as WithWait allows: a TryAcquire not at all,
-// and a call with WithHolderWait until its context is done.
+// d applies even if [WithWait] is shorter, so that a call may wait for the nodes and for no holder. Without the option, a
+// call waits for the nodes as long as WithWait allows: by default and with [WithHolderWait] until its context is done, and
+// a TryAcquire not at all.
 //
 // Choose d for each kind of caller: docs/service.md#trying-and-waiting has a table. Tries that have waited through an
 // outage go on together, so they refuse each other even if they came seconds apart.
@@ -44,6 +44,16 @@ func WithQuorumWait(d time.Duration) LockOption {
 		s.quorumWait = d
 		s.hasQuorumWait = true
 		s.given |= optQuorumWait
+	})
+}
+
+// Campaign returns the option for the acquire of an election, which finds this method by a type assertion. It takes back
+// any quorum wait: the call then waits through every outage, and its lease through none.
+func (f lockOption) Campaign() LockOption {
+	return lockOption(func(s *lockSettings) {
+		f(s)
+		s.quorumWait = 0
+		s.hasQuorumWait = false
 	})
 }
 

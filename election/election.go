@@ -118,11 +118,12 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "already has a leader in this context, and a second one would share its fencing token; campaign with a separate context"}
 	}
 
+	// The lease must not wait for a quorum, since Run has to see an outage. The candidate must, or it would lose its place.
+	noQuorumWait := redlock.WithQuorumWait(0).(interface{ Campaign() redlock.LockOption })
+	campaign := append(slices.Clone(e.opts), noQuorumWait.Campaign())
+
 	// The first round does not wait, so that a misconfiguration is reported at once.
-	// The lease must not wait for a quorum either, since Run has to see an outage. But 0 would end a later round in
-	// one, and cost the candidate its place.
-	campaign := append(slices.Clone(e.opts), redlock.WithQuorumWait(time.Nanosecond))
-	opts := append(slices.Clone(campaign), redlock.WithWait(0), redlock.WithQuorumWait(0))
+	opts := append(slices.Clone(campaign), redlock.WithWait(0))
 
 	for {
 		t := term{e: e}

@@ -30,7 +30,7 @@ func TestRun_PrintsNoOutageWarningIfTheJobIsSkipped(t *testing.T) {
 	}
 	failed := job("report", "0s")
 	require.Equal(t, exitNoQuorum, failed.code)
-	require.Contains(t, failed.err, outageWarnings[1])
+	require.Contains(t, failed.err, "this ends by itself") // which warning says so depends on the order of the answers
 }
 
 // run defers its log only if its wait is bounded and a skip is silent. The deferred log holds back warnings of an outage

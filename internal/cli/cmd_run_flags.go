@@ -57,13 +57,7 @@ func (c *runCmd) waitOption() redlock.LockOption {
 
 // outlastsAnyOutage reports whether the run waits for a quorum without a limit.
 func (c *runCmd) outlastsAnyOutage() bool {
-	switch {
-	case c.Wait != nil:
-		return false
-	case c.quorumWait == nil:
-		return true
-	}
-	return c.HolderWait == nil && *c.quorumWait > 0
+	return c.Wait == nil && c.quorumWait == nil
 }
 
 // isValidGrace reports whether a value of --grace suits a lease of the given validity.

@@ -199,7 +199,10 @@ func TestParts_KeepTheOptionsOfALease(t *testing.T) {
 	})
 
 	play("a min hold", func(t *testing.T, c fakeCluster) {
-		require.NoError(t, acquireAll(t, c.process(), names, redlock.WithMinHold(500*time.Millisecond)).Release(t.Context()))
+		lease := acquireAll(t, c.process(), names, redlock.WithMinHold(500*time.Millisecond))
+		synctest.Wait()
+
+		require.NoError(t, lease.Release(t.Context()))
 		require.Equal(t, allKeys, countKeys(c))
 	})
 

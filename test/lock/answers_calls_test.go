@@ -85,10 +85,15 @@ func (p *play) releaseFully(lease *redlock.Lease) {
 
 func playPair(k kind) func(*testing.T, *play) {
 	return func(t *testing.T, p *play) {
+		var opts []redlock.LockOption
+		if p.waits { // a try with a min hold does not take the Locker's
+			opts = append(opts, redlock.WithQuorumWait(time.Minute))
+		}
+
 		var lease *redlock.Lease
 		p.run(0, func() {
 			var err error
-			lease, err = k.acquire(p.ctx, p.l)
+			lease, err = k.acquire(p.ctx, p.l, opts...)
 			if p.succeeds(err) {
 				p.requireHeld(lease)
 				p.releaseFully(lease)

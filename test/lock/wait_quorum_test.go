@@ -75,7 +75,7 @@ func TestWithQuorumWait_EndsInTime(t *testing.T) {
 	for _, c := range []struct{ wait, quorumWait, want time.Duration }{
 		{0, 5 * time.Second, 5 * time.Second},
 		{2 * time.Second, 5 * time.Second, 5 * time.Second},
-		{8 * time.Second, 5 * time.Second, 8 * time.Second}, // it never ends a call sooner
+		{8 * time.Second, 5 * time.Second, 5 * time.Second},
 	} {
 		for _, k := range kinds {
 			inCase(t, fmt.Sprint(k.name, c), oneNode, func(t *testing.T, w *world) {

@@ -52,8 +52,8 @@ func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redl
 // tryToRecord records an empty run for the tick of run and the rest of its period. again says that a later try may succeed.
 func tryToRecord(ctx context.Context, l *redlock.Locker, name string, run redlock.RunRecord, opts []redlock.LockOption, wait time.Duration) (again bool) {
 	// The caller's min hold and waits are meant for the job. The empty run needs no hold, and RecordSuccess paces the
-	// tries. One that waits keeps its place through an outage, which a quorum wait of 0 would not allow.
-	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait), redlock.WithQuorumWait(min(wait, time.Nanosecond)))
+	// tries.
+	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait), redlock.WithQuorumWait(wait))
 	if !run.Tick.IsZero() {
 		opts = append(opts, redlock.WithTick(run.Tick))
 	}
