@@ -80,6 +80,10 @@ func waitTable(t *testing.T) map[string][]string {
 
 func durationIn(t *testing.T, cell string) time.Duration {
 	t.Helper()
+	if cell == "`redlock.Forever`" {
+		return redlock.Forever
+	}
+
 	d, err := time.ParseDuration(strings.ReplaceAll(cell, " ", ""))
 	require.NoError(t, err)
 	return d
@@ -210,7 +214,7 @@ func advisedQuorumWait(t *testing.T) time.Duration {
 	t.Helper()
 	var advised []time.Duration
 	for caller, cells := range waitTable(t) {
-		if !callerKinds[caller].canGoOn {
+		if !callerKinds[caller].canGoOn && durationIn(t, cells[1]) != redlock.Forever {
 			advised = append(advised, durationIn(t, cells[1]))
 		}
 	}
@@ -237,7 +241,6 @@ func TestTheGuidesWaitsLetAReleaseOutlastAShortOutage(t *testing.T) {
 	}
 }
 
-// In the first row, the quorum wait is for the release alone.
 func TestTheGuidesWaitsLetMandatoryWorkOutlastALongOutage(t *testing.T) {
 	opts := guidesWaits(t)["must do its work, however late"]
 	synctest.Test(t, func(t *testing.T) {
