@@ -124,7 +124,11 @@ func scenarioRecurringAfterRestart(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		_, err := mustLock(t, mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour))).Unlock()
 		require.NoError(t, err)
-		next := mustLock(t, mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour)))
+
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		next := mustLock(t, redsync.Over(l).NewMutex("x", sameValue(), redsync.WithExpiry(time.Hour)))
+		require.NoError(t, l.Close()) // a holder that runs would put its key back
+
 		time.Sleep(time.Minute)
 		for _, n := range mems {
 			n.Kill()

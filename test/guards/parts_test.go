@@ -89,7 +89,7 @@ func scenarioOwnKeyRedeems(t *testing.T) string {
 		first, err := b.Redeem(t.Context(), ticket)
 		require.NoError(t, err)
 		require.NoError(t, first.Release(t.Context()))
-		synctest.Wait()
+		time.Sleep(2 * time.Minute) // the ticket's records expire
 
 		if _, err := b.Redeem(t.Context(), ticket); err == nil {
 			return "one ticket gave two leases"
