@@ -101,7 +101,7 @@ func (w *whole) collectVotes(ctx context.Context, settleBy time.Time) (failed *a
 			}
 		}
 	}
-	return nil, nil
+	return nil, nil //nolint:nilnil // no part has failed
 }
 
 // inOrderOfAsking returns the parts in the order in which they are asked for, and how many at a time.

@@ -106,7 +106,8 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 
-		reading = diag.Verbatim(ctx) // only the first poll may refuse the pattern: the locks that it matches come and go
+		// Only the first poll may refuse the pattern: the locks that it matches come and go.
+		reading = diag.Verbatim(ctx) //nolint:fatcontext // it wraps ctx, and so does not grow
 
 		if screen != nil {
 			a.tellPrefixes(func(text string) { prefixNote = wrap("warning: ", text, a.proseWidth()) })

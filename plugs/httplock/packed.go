@@ -16,7 +16,7 @@ type packed string
 // packing is a packed answer while it is written or read.
 type packing []byte
 
-// A text begins with a varint, whose remainder by textKinds is its kind. The quotient is:
+// A text begins with a varint, whose remainder by textKinds is its kind. The comment of each kind says what the quotient is.
 const (
 	plainText = iota // the number of bytes that follow
 	hexText          // the same; the text is their hexadecimal form, as a digest is

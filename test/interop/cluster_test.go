@@ -160,7 +160,9 @@ func TestCluster_TheLibrariesExcludeEachOther(t *testing.T) {
 			} {
 				wg.Go(func() {
 					for range 30 {
-						assert.NoError(t, m.Lock())
+						if !assert.NoError(t, m.Lock()) {
+							return
+						}
 						assert.EqualValues(t, 1, holders.Add(1))
 						time.Sleep(time.Millisecond)
 						holders.Add(-1)

@@ -1,4 +1,4 @@
-package redisanswers_test
+package redisanswers_test //nolint:testableexamples // needs a server
 
 import (
 	"log"

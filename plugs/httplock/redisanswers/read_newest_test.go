@@ -26,5 +26,5 @@ func TestGet_BypassesAClientSideCache(t *testing.T) {
 
 	requireNew(t, answers, "k")
 	require.Regexp(t, "^calls=3,", statsOf(t, admin, "get"), "one read looks for an answer, and one confirms the miss")
-	require.Regexp(t, "^calls=1,", statsOf(t, admin, "set"), "the write has passed the cache too")
+	require.Regexp(t, "^calls=2,", statsOf(t, admin, "set"), "the writes beside that read and beside the count have passed the cache too")
 }
