@@ -160,9 +160,7 @@ func TestCluster_TheLibrariesExcludeEachOther(t *testing.T) {
 			} {
 				wg.Go(func() {
 					for range 30 {
-						if !assert.NoError(t, m.Lock()) {
-							return
-						}
+						assert.NoError(t, m.Lock()) //nolint:testifylint // require may only end the test's own goroutine
 						assert.EqualValues(t, 1, holders.Add(1))
 						time.Sleep(time.Millisecond)
 						holders.Add(-1)

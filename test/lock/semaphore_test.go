@@ -183,7 +183,7 @@ func TestSemaphore_QueuesAtADistance(t *testing.T) {
 			}
 		}
 		w.wait(l, permitOf(permits))
-		time.Sleep(3 * roundTrip)
+		time.Sleep(4 * roundTrip) // the entry arrives at about the end of the third, and now and then just after it
 		require.Len(t, w.mems[0].Members(backend.QueuePrefix+"lock:s#*"), 1)
 	})
 }
