@@ -312,6 +312,26 @@ func TestBucket_ExcludesCallersWithoutIt(t *testing.T) {
 	})
 }
 
+// A hand-over would pass on only the own key, and leave the copy to be renewed for ever.
+func TestBucket_PassesNoLeaseToAWaiterOfItsLocker(t *testing.T) {
+	onFakeCluster(t, 3, func(t *testing.T, c fakeCluster) {
+		name, bucket := locktest.Overlapping(0)
+		l := c.process(redlock.WithBucket(bucket))
+		first := acquire(t, l, name)
+
+		waited := make(chan error)
+		go func() {
+			waited <- l.Do(t.Context(), name, func(context.Context) error { return nil }, redlock.WithWait(time.Minute))
+		}()
+		synctest.Wait()
+
+		require.NoError(t, first.Release(t.Context()))
+		require.NoError(t, <-waited)
+		synctest.Wait()
+		require.Zero(t, c.KeyIn(bucket, name).Count())
+	})
+}
+
 func TestBucket_SharesTheRecordsOfAJob(t *testing.T) {
 	withEachOverlap(t, func(t *testing.T, c fakeCluster, name string, bucket redlock.LockOption) {
 		with, without := c.process(bucket), c.process()
